@@ -2,7 +2,8 @@
  * What the store's operations and queries read and write, so that a Clerk can keep the order of its calls on a key. See
  * `raft/rsm/service/client/order/call_order.ts`.
  *
- * A comparison is a read. Locks and leases have claims of their own. Renewals and the waiters of a lock have none, and so never wait. The keys
+ * A comparison is a read. What a transaction reads decides what it writes, so later writes follow even its ranges.
+ * Locks and leases have claims of their own. Renewals and the waiters of a lock have none, and so never wait. The keys
  * that `revokeLease` deletes are unknown here, so it is ordered only with the calls that name its lease.
  *
  * @module
@@ -76,8 +77,8 @@ export function claimsOf(keyed: Operation, shard = 0): Claim[] {
     case "deletePrefix":
       return rangeClaims("write", { prefix: operation.prefix });
     case "declareIndexes":
-      // It judges the records that were written before it, and governs those after it.
-      return rangeClaims("write", { prefix: operation.key });
+      // It judges the records that were written before it, and governs those after it. Queries follow it by the key.
+      return [...rangeClaims("read", { prefix: operation.key }), ...keyClaims("write", operation.key)];
     case "rename":
       return [...keyClaims("write", operation.key), ...keyClaims("write", operation.to)];
     case "acquireLock":
@@ -104,12 +105,12 @@ export function claimsOfQuery(query: KvQuery, isStale: boolean, shard = 0): Clai
     case "range":
     case "rangeWithTtls":
     case "count":
-      return rangeClaims("read", query);
+      return rangeClaims("scan", query);
     case "list":
     case "sizes":
-      return rangeClaims("read", { prefix: query.prefix });
+      return rangeClaims("scan", { prefix: query.prefix });
     case "records":
-      return rangeClaims("read", { prefix: query.key });
+      return rangeClaims("scan", { prefix: query.key });
     case "acrossShards":
       return query.queries.flatMap((one) => claimsOfQuery(one, isStale));
     case "lock":
@@ -133,7 +134,7 @@ function claimsOfTransaction({ comparisons, then, else: otherwise }: Branches<St
   return claims.length > maxRangeClaims ? withFewRanges(claims) : claims;
 }
 
-/** Each write is compared with every pending range. So many ranges, which only read, become one that covers them all. */
+/** Each write is compared with every range of a command. So many ranges, which only read, become one that covers them all. */
 function withFewRanges(claims: Claim[]): Claim[] {
   const ranges = claims.filter(({ kind }) => kind === "range");
   if (ranges.length <= maxRangeClaims) return claims;

@@ -35,7 +35,7 @@ export function pageInPlace<Entry>(
 ): Promise<Page<Entry>> {
   if (options.place !== undefined || options.isBookkeeping) return read(options);
   const { limit, reverse = false } = options;
-  return inPlace(order, rangeClaims("read", options), options, async (placed) => {
+  return inPlace(order, rangeClaims("scan", options), options, async (placed) => {
     const written = limit !== undefined && placed.place ? order.nearestWrittenKey(placed.place, reverse) : null;
     if (written === null) return await read(placed);
     const unordered = { ...options, place: null };

@@ -1,5 +1,10 @@
-/** Calls that nobody awaits give the results that they would give one after the other, on a Clerk and a ShardClerk. */
+/**
+ * Calls that nobody awaits give the results that they would give one after the other, on a Clerk and a ShardClerk. Only
+ * a range may also see later writes.
+ */
 import { assert, assertEquals } from "@std/assert";
+import { stub } from "@std/testing/mock";
+import { collection } from "../../../kv/collections/mod.ts";
 import type { Clerk, ShardClerk } from "../../../kv/mod.ts";
 import { CallOrder } from "../../../raft/rsm/service/client/order/call_order.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
@@ -75,6 +80,9 @@ const reads: Record<string, Call> = {
   getJson: (clerk, { key }) => clerk.getJson(key),
   ttl: (clerk, { key }) => clerk.ttl(key).then((ms) => ms === null),
   getMany: (clerk, { key, twin }) => clerk.getMany([key, twin]).then(valuesOf),
+};
+
+const ranges: Record<string, Call> = {
   range: (clerk, { prefix }) => clerk.range({ prefix }).then(({ entries }) => valuesOf(entries)),
   first: (clerk, { prefix }) => clerk.range({ prefix, limit: 1 }).then(({ entries }) => valuesOf(entries)),
   last: (clerk, { prefix }) =>
@@ -84,7 +92,7 @@ const reads: Record<string, Call> = {
   sizes: (clerk, { prefix }) => clerk.sizes({ prefix }).then((sizes) => sizes[0]?.keys),
 };
 
-const calls = { ...writes, ...reads };
+const calls = { ...writes, ...reads, ...ranges };
 
 /** A call's name, and the number of its key. */
 type Program = readonly (readonly [name: string, key: number])[];
@@ -118,7 +126,7 @@ function randomProgram({ simulation }: Store, length: number, names: readonly st
 for (const [kind, withStore] of Object.entries(stores)) {
   Deno.test(`${kind}: the first calls of a new client keep their order`, () =>
     withStore(1, async ({ newClerk }) => {
-      const names = ["put", "get", "count", "deletePrefix", "increment", "getMany", "update", "range", "put", "get"];
+      const names = ["put", "get", "count", "deletePrefix", "increment", "getMany", "update", "get", "put", "range"];
       const program = names.map((name) => [name, 0] as const);
       await using first = newClerk();
       await using second = newClerk();
@@ -137,11 +145,52 @@ for (const [kind, withStore] of Object.entries(stores)) {
       }
     }));
 
+  slow.test(`${kind}: each range sees each write before it, and no deletePrefix after it`, () =>
+    withStore(1, async ({ newClerk }) => {
+      await using clerk = newClerk();
+      for (const write of Object.keys(writes)) {
+        const round = (range: string): Program => [["put", 0], [write, 0], [range, 0], ["deletePrefix", 0]];
+        const program = Object.keys(ranges).flatMap(round);
+        const expected = await resultsOf(clerk, `a/${write}/`, program, (call) => call);
+        assertEquals(await resultsOf(clerk, `b/${write}/`, program, () => {}), expected, write);
+      }
+    }));
+
+  Deno.test(`${kind}: writes do not wait for the ranges between them`, () =>
+    withStore(1, async ({ simulation, newClerk }) => {
+      await using clerk = newClerk();
+      const posts = collection(clerk, "{posts}", { indexes: { byTime: ["at"] } });
+      await posts.sync();
+      const given = { prefix: "a/", key: "a/{0}0", twin: "a/{0}1", value: "1", lease: 0 };
+      const put = () => clerk.put(given.key, "");
+      const insert = () => posts.insert({ at: 0 });
+      const pairs = [
+        ...Object.entries(ranges).map(([name, range]) => [name, put, () => range(clerk, given)] as const),
+        ["a collection's list", insert, () => posts.list({ index: "byTime", limit: 5 })] as const,
+      ];
+      for (const [name, write, read] of pairs) {
+        const startMs = simulation.nowMs;
+        for (let pair = 0; pair < 5; pair++) await write().then(read);
+        const fivePairsMs = simulation.nowMs - startMs;
+        const writing: Promise<unknown>[] = [];
+        const reading: Promise<unknown>[] = [];
+        for (let pair = 0; pair < 30; pair++) {
+          writing.push(write());
+          await simulation.sleep(0);
+          reading.push(read());
+        }
+        await Promise.all(writing);
+        const writesMs = simulation.nowMs - startMs - fivePairsMs;
+        await Promise.all(reading);
+        assert(writesMs < fivePairsMs, `${name}: 30 writes took ${writesMs} ms, and five pairs ${fivePairsMs} ms`);
+      }
+    }));
+
   slow.test(`${kind}: calls keep their order through a failover and a move of shards`, () =>
     withStore(3, async (store) => {
       await using clerk = store.newClerk();
       // A stale read need not see earlier writes while there is no leader.
-      const names = Object.keys(calls).filter((name) => name !== "staleGet");
+      const names = Object.keys({ ...writes, ...reads }).filter((name) => name !== "staleGet");
       const program = randomProgram(store, 150, [...names, ...names.flatMap(() => ["put", "get"])]);
       const expected = await resultsOf(clerk, "a/", program, (call) => call);
       let disrupted: Promise<unknown> | undefined;
@@ -186,10 +235,13 @@ for (const [kind, withStore] of Object.entries(stores)) {
       const gets = await requestsOf(1_000, () => clerk.getBytes("key"));
       assertEquals([gets.trips, new Set(gets.results.map(({ buffer }) => buffer)).size > 700], [1, true]);
       assertEquals(new Set(gets.results.map(String)), new Set(["7"]));
-      const parts = Array.from({ length: 30 }, (_, at) => `${at}`.padEnd(8_000));
+      const parts = Array.from({ length: 1_000 }, (_, at) => `${at}`.padEnd(200));
       await clerk.put("key", "");
       const appends = await requestsOf(parts.length, (at) => clerk.append("key", parts[at] as string));
       assertEquals([appends.trips, await clerk.get("key")], [1, parts.join("")]);
+      // That batch has shown that its size costs no time.
+      const puts = await requestsOf(15, () => clerk.put("key", "x".repeat(100_000)));
+      assertEquals(puts.trips, 1);
     }));
 
   Deno.test(`${kind}: gets that ride on an aborted get are answered, and a later put does not pass them`, () =>
@@ -225,6 +277,34 @@ for (const [kind, withStore] of Object.entries(stores)) {
       }
       assertEquals([new Set(await Promise.all(gets)), await last], [new Set(["aborted"]), "old"]);
       assert(waits < 8 * gets.length, `${waits} waits`);
+    }));
+
+  Deno.test(`${kind}: failed puts with many gets behind them take work in proportion to their number`, () =>
+    withStore(1, async ({ newClerk }) => {
+      await using clerk = newClerk();
+      await clerk.put("key", "old");
+      for (const [puts, getsPerPut] of [[1, 1_000], [500, 1]] as const) {
+        // A search along the key's calls reads the access of each.
+        let visits = 0;
+        const take = clerk["order"].take.bind(clerk["order"]);
+        using _counted = stub(clerk["order"], "take", (claims, isForOneRequest) => {
+          for (const claim of claims) {
+            const { access } = claim;
+            Object.defineProperty(claim, "access", { get: () => (visits++, access) });
+          }
+          return take(claims, isForOneRequest);
+        });
+        const abort = new AbortController();
+        const { signal } = abort;
+        const calls = Array.from({ length: puts }, () => [
+          clerk.put("key", "new", { signal }),
+          ...Array.from({ length: getsPerPut }, () => clerk.get("key", { signal })),
+        ]).flat().map((call) => call.catch(({ code }) => code));
+        const last = clerk.get("key");
+        abort.abort();
+        assertEquals([new Set(await Promise.all(calls)), await last], [new Set(["aborted"]), "old"]);
+        assert(visits < 50 * calls.length, `${visits} visits for ${puts} puts`);
+      }
     }));
 
   Deno.test(`${kind}: an update's function can read its own key, and sees a write between two updates`, () =>

@@ -53,7 +53,14 @@ export class Burst {
     const at = this.calls.length;
     const name = `#${at} ${kind} ${key.slice(this.#options.prefix.length)}`;
     const [writes, reading] = this.#start(kind, key, at, { timeoutMs });
-    this.calls.push(reading.then((reads) => ({ name, outcome: "done", steps: [...writes, ...reads] }), (error) => {
+    const done = (reads: Step[]): EndedCall => ({
+      name,
+      outcome: "done",
+      steps: [...writes, ...reads],
+      callsMeanwhile: kind === "range" || kind === "count" ? this.calls.length - at - 1 : 0,
+      followsRanges: kind === "deletePrefix",
+    });
+    this.calls.push(reading.then(done, (error) => {
       if (!(error instanceof ClerkError)) throw error;
       this.#options.onFailure(error);
       // It works in several steps, and may have deleted some keys whatever the code.

@@ -2,7 +2,8 @@
  * Checks that the calls of one Clerk took effect in the order in which they were made. Only that Clerk writes the keys,
  * and each write has its own token, so a value shows which writes came before a read.
  *
- * A write with an unknown outcome may take effect at any later time, or never. Nothing else is exempt.
+ * A write with an unknown outcome may take effect at any later time, or never. A range or a count may also see the
+ * writes that were made while it was pending, up to the next `deletePrefix`. Nothing else is exempt.
  *
  * @module
  */
@@ -20,6 +21,10 @@ export interface EndedCall {
   readonly name: string;
   readonly outcome: "done" | "notDone" | "unknown";
   readonly steps: readonly Step[];
+  /** For a range or a count: how many further calls were made before it ended. */
+  readonly callsMeanwhile?: number;
+  /** Whether it is a `deletePrefix`. */
+  readonly followsRanges?: boolean;
 }
 
 /** Ends each token in a value. */
@@ -30,8 +35,8 @@ class KeyModel {
   /** The tokens of the acknowledged writes since the last acknowledged put or delete. */
   #tokens: string[] = [];
   /** Those of all acknowledged writes. */
-  readonly #done: string[] = [];
-  readonly #unknown = new Map<string, "put" | "append">();
+  #done: string[] = [];
+  #unknown = new Map<string, "put" | "append">();
   #mayBeDeleted = false;
 
   get mustExist(): boolean {
@@ -40,6 +45,15 @@ class KeyModel {
 
   get mayExist(): boolean {
     return this.#tokens.length + this.#unknown.size > 0;
+  }
+
+  copy(): KeyModel {
+    const copy = new KeyModel();
+    copy.#tokens = [...this.#tokens];
+    copy.#done = [...this.#done];
+    copy.#unknown = new Map(this.#unknown);
+    copy.#mayBeDeleted = this.#mayBeDeleted;
+    return copy;
   }
 
   write(step: Exclude<Step, { kind: "read" | "count" }>, isDone: boolean): void {
@@ -70,6 +84,26 @@ class KeyModel {
   }
 }
 
+/** Yields what a key may hold before the calls `later`, and after each of them. */
+function* statesOf(key: string, earlier: KeyModel, later: readonly EndedCall[]): Generator<KeyModel> {
+  const model = earlier.copy();
+  yield model;
+  for (const { outcome, steps } of later) {
+    for (const step of outcome === "notDone" ? [] : steps) {
+      if (step.kind === "read" || step.kind === "count" || step.key !== key) continue;
+      model.write(step, outcome === "done");
+      yield model;
+    }
+  }
+}
+
+/** Returns the later calls whose writes a call may see. */
+function visibleAfter(calls: readonly EndedCall[], at: number): EndedCall[] {
+  const later = calls.slice(at + 1, at + 1 + (calls[at]?.callsMeanwhile ?? 0));
+  const end = later.findIndex(({ followsRanges, outcome }) => followsRanges && outcome === "done");
+  return end === -1 ? later : later.slice(0, end);
+}
+
 /** Returns the first read that contradicts the order of `calls`, with the calls up to it; null if there is none. */
 export function problemOf(calls: readonly EndedCall[]): string | null {
   const models = new Map<string, KeyModel>();
@@ -78,25 +112,24 @@ export function problemOf(calls: readonly EndedCall[]): string | null {
     models.set(key, model);
     return model;
   };
-  const apply = (step: Step, isDone: boolean): string | null => {
+  const apply = (step: Step, isDone: boolean, later: readonly EndedCall[]): string | null => {
+    const states = (key: string): Generator<KeyModel> => statesOf(key, modelOf(key), later);
     if (step.kind === "count") {
-      const minimum = step.keys.filter((key) => modelOf(key).mustExist).length;
-      const maximum = step.keys.filter((key) => modelOf(key).mayExist).length;
+      const minimum = step.keys.filter((key) => states(key).every(({ mustExist }) => mustExist)).length;
+      const maximum = step.keys.filter((key) => states(key).some(({ mayExist }) => mayExist)).length;
       const isPossible = minimum <= step.count && step.count <= maximum;
-      return isPossible
-        ? null
-        : `has counted ${step.count} keys, but the calls before it leave ${minimum} to ${maximum}`;
+      return isPossible ? null : `has counted ${step.count} keys, but the calls leave ${minimum} to ${maximum}`;
     }
     if (step.kind === "read") {
-      const problem = modelOf(step.key).problem(step.value, step.mayLag === true);
-      return problem && `has read ${step.key} as "${step.value}", but ${problem}`;
+      const problems = states(step.key).map((model) => model.problem(step.value, step.mayLag === true)).toArray();
+      return problems.includes(null) ? null : `has read ${step.key} as "${step.value}", but ${problems[0]}`;
     }
     modelOf(step.key).write(step, isDone);
     return null;
   };
   for (const [at, { name, outcome, steps }] of calls.entries()) {
     for (const step of outcome === "notDone" ? [] : steps) {
-      const problem = apply(step, outcome === "done");
+      const problem = apply(step, outcome === "done", visibleAfter(calls, at));
       if (problem === null) continue;
       const around = calls.slice(Math.max(0, at - 12), at + 5).map((call) => `${call.name}: ${call.outcome}`);
       return `${name} ${problem}. The calls around it: ${around.join(", ")}`;

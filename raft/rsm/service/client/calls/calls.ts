@@ -128,9 +128,6 @@ export const lanes = ["writes", "reads"] as const;
 /** One of the {@link lanes}. */
 export type Lane = typeof lanes[number];
 
-/** With its reserve, a batch has this multiple of its usual size. A request must hold that, and the largest call. */
-export const reserveFactor = 3.9;
-
 /** Calls that are sent together. Its methods name the events that change it. */
 export class Batch implements Linked<Batch> {
   /** Neighbours in the linked list. */
@@ -225,9 +222,10 @@ export class Batch implements Linked<Batch> {
     return this.#weight < clientLimits.callsPerBatch && this.writer.length < clientLimits.bytesPerBatch;
   }
 
-  /** Whether a call fits that would otherwise wait a round trip for its key. */
-  get hasReserve(): boolean {
-    return this.#weight < clientLimits.callsPerBatch && this.writer.length < reserveFactor * clientLimits.bytesPerBatch;
+  /** Whether the batch would fit in one log entry with a further call, which is encoded already. */
+  fitsEntryWith({ weight, begin, end }: Call): boolean {
+    const { callsPerEntry, bytesPerEntry } = clientLimits;
+    return this.#weight + weight <= callsPerEntry && this.writer.length + end - begin <= bytesPerEntry;
   }
 
   /** Whether the batch is a part of a {@link split}, and must wait for another part with a call on the same key. */

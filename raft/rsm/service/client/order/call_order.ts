@@ -2,7 +2,9 @@
  * Makes a client's calls on a key take effect in the order in which they were made.
  *
  * Each call takes a *place*, with *claims* on what it reads and writes. Two calls *conflict* if their claims overlap and
- * one of them writes, or if both read the same single key and neither is stale (`claims.ts`).
+ * one of them writes, or if both read the same single key and neither is stale (`claims.ts`). But the write of a key
+ * does not conflict with an earlier query of a range. Otherwise the lists and inserts of unrelated callers would form
+ * one chain, with a round trip for each link.
  *
  * Invariants:
  * 1. A call enters the send queue only if each earlier call that conflicts with it has an outcome, or lies in the very
@@ -11,9 +13,9 @@
  *    its conflicting parts go one at a time.
  * 2. A call that has failed holds nothing back. If its outcome is "unknown", it may still take effect after later calls.
  * 3. A call waits only for earlier calls that conflict with it, so there is no cycle. The exception is flow control:
- *    while {@link thresholds}`.ranges` ranges are pending, all further calls wait in one queue.
- * 4. A held call is an ordinary pending call. Its arguments are encoded, and its timeout, its signal and a close end it.
- *    A close sends the held commands, as it would have had they not been held.
+ *    while {@link thresholds}`.ranges` ranges of commands are pending, all further calls wait in one queue.
+ * 4. A held call is an ordinary pending call. Its arguments are encoded, and only its timeout, its signal and a close
+ *    end it. A close sends the held commands, as it would have had they not been held.
  * 5. A call of several requests keeps one place from its start to its end. Its *steps* wait for what that place waits
  *    for, and for nothing else. Once the place is given up, they wait for nothing.
  * 6. A held call waits for one blocker at a time, and searches again when that ends. A call with an outcome leaves
@@ -27,7 +29,7 @@ import { defineThresholds } from "../../../../common/hooks/thresholds.ts";
 import { type Claim, type Claimant, ClaimTable, passesNone } from "./claims.ts";
 
 const thresholds = defineThresholds("callOrder", {
-  /** Each write is compared with all pending ranges, so their number must have a bound. */
+  /** Each write is compared with the ranges of all pending commands, so their number must have a bound. */
   ranges: { normal: 1024, tiny: 2 },
 });
 

@@ -76,15 +76,6 @@ export class CallTimeouts {
     call.abandon(this.#overloaded);
   }
 
-  /**
-   * Fails a call that was held for so long that it would miss its answer, and so get an unknown outcome. That does not
-   * throttle the client, because only this call's key is overloaded.
-   */
-  shedIfLate(call: Call, nowMs: number): void {
-    const isLate = this.#pending.flows[call.batch.lane].hasNoTimeFor(call, nowMs);
-    if (isLate && this.#isAnswering(call, nowMs)) call.fail("overloaded", overloadedMessage);
-  }
-
   /** After a server has refused a query, sets the deadline by which `count` other servers must answer it. */
   setRefusalDeadline(call: Call, fromMs: number, count = 1): void {
     call.timeoutMs = fromMs - call.startedMs + count * this.#settings.attemptTimeoutMs;

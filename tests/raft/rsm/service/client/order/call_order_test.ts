@@ -11,9 +11,10 @@ function covered(claim: Claim): string[] {
   return [claim.kind === "name" ? `name ${claim.key}` : claim.key];
 }
 
-function conflict(one: Place, other: Place): boolean {
-  return one.claims.some((a) =>
-    other.claims.some((b) => {
+function conflict(later: Place, earlier: Place): boolean {
+  return later.claims.some((a) =>
+    earlier.claims.some((b) => {
+      if (a.kind === "key" && b.access === "scan") return false;
       const modes = [a.access, b.access];
       const excludes = modes.includes("write") || modes.every((mode) => mode === "get");
       return excludes && covered(a).some((key) => covered(b).includes(key));
@@ -29,7 +30,7 @@ Deno.test("call order: a place is blocked exactly while an earlier one conflicts
   const newClaim = (): Claim => {
     const at = below(keys.length);
     const key = keys[at] as string;
-    if (below(5) === 0) return new Claim(pick(["read", "read", "write"]), "range", key, keys[at + 1 + below(3)]);
+    if (below(5) === 0) return new Claim(pick(["read", "scan", "write"]), "range", key, keys[at + 1 + below(3)]);
     return new Claim(pick(["read", "write"]), pick(["key", "key", "name"]), key);
   };
   const order = new CallOrder();
@@ -130,11 +131,17 @@ Deno.test("call order: the search for a waiting query visits a call of many step
   assertEquals([order.holdsBackQuery(first), visits], [false, 20]);
 });
 
-Deno.test("call order: beyond 1,024 ranges, calls on any key wait until a range has ended", () => {
+Deno.test("call order: beyond 1,024 ranges of commands, calls on any key wait until a range has ended", () => {
   const order = new CallOrder();
   const ranges = Array.from({ length: 1_024 }, () => order.take([new Claim("read", "range", "a", "b")]));
   const write = order.take([new Claim("write", "key", "other")]);
   assertEquals([ranges.at(-1)?.isClear, write.isClear], [true, false]);
   ranges[0]?.[Symbol.dispose]();
   assert(write.isClear);
+});
+
+Deno.test("call order: no number of scans holds back the write of a key", () => {
+  const order = new CallOrder();
+  for (let at = 0; at < 2_000; at++) order.take([new Claim("scan", "range", "a", "b")]);
+  assert(order.take([new Claim("write", "key", "a1")]).isClear);
 });

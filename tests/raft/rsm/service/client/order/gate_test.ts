@@ -121,14 +121,23 @@ test("a graceful close waits for held calls", async (cluster, clerk) => {
   assertEquals(await calls, [undefined, "01", undefined]);
 });
 
-test("the excess of an overloaded key fails unexecuted", async (cluster, clerk) => {
+test("a held call is sent until its deadline, and after that is not done", async (cluster, clerk) => {
   cluster.script = () => ({ kind: "serveAfter", delayMs: 100 });
   const options = { timeoutMs: 950 };
-  const count = () => clerk.count({ prefix: "k", ...options });
-  const pairs = Array.from({ length: 10 }, () => [clerk.increment("k", 1, options), count()]);
-  const outcomes = await cluster.after(2_000, outcomesOf(...pairs.flat()));
-  assertEquals(new Set(outcomes.slice(8)), new Set(["overloaded"]));
-  assertEquals([outcomes[7], cluster.value("k")], [1, "4"]);
+  const read = () => clerk.getMany(["k"], options);
+  const pairs = Array.from({ length: 10 }, () => [clerk.increment("k", 1, options), read()]);
+  const increments = (await cluster.after(2_000, outcomesOf(...pairs.flat()))).filter((_, at) => at % 2 === 0);
+  assertEquals([increments, cluster.value("k")], [[1, 2, 3, 4, 5, ...Array(5).fill("timeout")], "5"]);
+});
+
+test("deletePrefix and the writes after a transaction wait for its range", async (cluster, clerk) => {
+  script(cluster, (seen) => !isWrite(seen), refuse("overloaded"));
+  assertEquals(await cluster.after(1_000, outcomesOf(clerk.count(), clerk.deletePrefix("k"))), [1, 1]);
+  script(cluster, isWrite, { ...refuse("overloaded"), delayMs: 100 } as Action);
+  const txn = clerk.txn({ then: [{ kind: "range", prefix: "k" }] });
+  await cluster.clock.advance(1);
+  const found = txn.then(({ results: [range] }) => range?.kind === "range" && range.entries.length);
+  assertEquals(await cluster.after(1_000, outcomesOf(found, clerk.put("k", "1"))), [0, undefined]);
 });
 
 test("a key stays readable while the disk is full", async (cluster, clerk) => {

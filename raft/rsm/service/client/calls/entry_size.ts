@@ -1,0 +1,38 @@
+/**
+ * How many bytes a busy key may put into one log entry, which is all that it can write in a round trip.
+ *
+ * Where the time goes to a route or an fsync, a full entry takes no longer than a small one. On a narrow link, it would
+ * hold up the calls of all other clients, because nothing overtakes a log entry. So the size grows, up to a whole entry,
+ * while that at most doubles the latency of a small batch.
+ *
+ * @module
+ */
+import { clientLimits } from "../contracts/options.ts";
+
+/** A batch of up to this multiple of the usual size is small. */
+const smallFactor = 2;
+/** A larger batch may take this multiple of a small one's latency. */
+const latencyFactor = 2;
+/** It may always take this many milliseconds. */
+const harmlessMs = 100;
+
+/** The size of one client's batches for busy keys. */
+export class EntrySize {
+  #bytes = latencyFactor * smallFactor * clientLimits.bytesPerBatch;
+  #smallLatencyMs = 0;
+
+  /** A batch accepts no more calls once it has this many bytes. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Records the latency of a batch of writes. */
+  answered(bytes: number, tookMs: number): void {
+    const smallBytes = smallFactor * clientLimits.bytesPerBatch;
+    if (bytes <= smallBytes) this.#smallLatencyMs = tookMs;
+    const targetMs = Math.max(latencyFactor * this.#smallLatencyMs, harmlessMs);
+    // Only a small batch can show whether the size was to blame, or the disks have become slow.
+    if (tookMs > targetMs) this.#bytes = smallBytes;
+    else this.#bytes = Math.max(this.#bytes, bytes * targetMs / tookMs);
+  }
+}
