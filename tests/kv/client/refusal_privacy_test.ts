@@ -102,6 +102,7 @@ test("a field's name stays text in a refusal", async (_, { clerk }) => {
   await collection(clerk, name, { unique: { odd: [field] } }).insert({ [field]: 1 });
   await assertRejects(() => clerk.putJson(`${name}/b`, { [field]: 1 }), ClerkError, `the same ${quoted}, which`);
   await assertRejects(() => clerk.putJson(`${name}/b`, { [field]: {} }), ClerkError, `the index on ${quoted} cannot`);
+  await assertRejects(() => clerk.put(`${name}/\u202e\u0085`, "[]"), ClerkError, "/\\u202e\\u0085");
   for (const code of ["taken", "unindexable"] as const) {
     assertStringIncludes(describeFailure(name, { fields: [field], unique: true }, { code, id: "b" }), quoted);
   }
