@@ -8,6 +8,7 @@
  * @module
  */
 import { ClerkError } from "./errors.ts";
+import { printable } from "../../raft/common/encoding/printable.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** A number that `JSON.stringify` writes as this text. */
@@ -21,8 +22,8 @@ const sourceJson = JSON as unknown as {
   isRawJSON(value: unknown): value is RawNumber;
 };
 
-/** Every number with a fraction, an exponent or over 15 digits, and -0. It may also match within a string. */
-const unusualNumber = /(?:^|[:,[])\s*(-0[\d.eE+-]*|-?(?:\d{16}|\d+[.eE])[\d.eE+-]*)/g;
+/** Matches every number in JSON, and seldom a part of a string. The lookbehind comes second, which halves the time. */
+const numberText = /[-\d](?<=(?:^|[\s:,[]).)[\d.eE+-]*(?=\s*(?:[,\]}]|$))/g;
 
 /** A double keeps this many decimal digits. A function does not come upon a longer number by chance. */
 const exactDigits = 15;
@@ -51,10 +52,8 @@ const roundedJson = (part: unknown): string => JSON.stringify(part, (_, inner) =
  * begins with `attempt` if different stored numbers round to one value, and it cannot tell which of them is meant.
  */
 export function withStoredNumbers(next: string, stored: string, attempt: string): string {
-  for (const [, text = ""] of stored.matchAll(unusualNumber)) {
-    if (!isCanonical(text)) return new Restoration(stored, attempt).applyTo(next);
-  }
-  return next;
+  const isLossless = (stored.match(numberText) ?? []).every(isCanonical);
+  return isLossless ? next : new Restoration(stored, attempt).applyTo(next);
 }
 
 /** Returns JSON with a {@link RawNumber} for each number that is not canonical. */
@@ -131,10 +130,9 @@ class Restoration {
     // The 1 that a function adds is no copy of a stored 1.0000000000000000001.
     if (this.#kept.has(value) && !isLong(value)) return value;
     if (twin === undefined) return isRounded(text) ? sourceJson.rawJSON(text) : value;
-    throw new ClerkError(
-      "invalid",
-      `${this.#attempt}: JavaScript cannot tell the stored numbers ${quote(text)} and ${quote(twin)} apart, and the ` +
-        "update may have moved them; change the text with the Clerk's update(), or store such numbers as strings",
-    );
+    const problem =
+      `JavaScript cannot tell the stored numbers ${quote(text)} and ${quote(twin)} apart, and the update ` +
+      "may have moved them; change the text with the Clerk's update(), or store such numbers as strings";
+    throw new ClerkError("invalid", printable(`${this.#attempt}: ${problem}`));
   }
 }

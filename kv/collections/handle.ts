@@ -43,8 +43,7 @@ export class Handle {
   readonly indexes: readonly Index[];
   /** The indexes that the store must keep before this program inserts or changes a record. */
   readonly unique: readonly Index[];
-  /** The others. Their prefix is as long as the store's, because it counts toward the limit of a key. */
-  readonly nonUnique: readonly Index[];
+  #unsynced: readonly Index[];
 
   constructor(clerk: KeyCalls, name: string, schema: Schema, indexes: readonly Index[]) {
     this.clerk = clerk;
@@ -53,8 +52,19 @@ export class Handle {
     this.schema = schema;
     this.indexes = indexes;
     this.unique = indexes.filter(({ unique }) => unique);
+    // As long as the store's, because it counts toward the limit of a key.
     const prefix = `${name}${indexesSuffix}00000000/`;
-    this.nonUnique = indexes.filter(({ unique }) => !unique).map((index) => ({ ...index, prefix }));
+    this.#unsynced = indexes.filter(({ unique }) => !unique).map((index) => ({ ...index, prefix }));
+  }
+
+  /** The indexes that the store may lack when a write commits. */
+  get unsynced(): readonly Index[] {
+    return this.#unsynced;
+  }
+
+  /** Notes that the store has all indexes. */
+  synced(): void {
+    this.#unsynced = [];
   }
 
   /** Returns the comparisons that the collection is declared, and that the store keeps these indexes. */

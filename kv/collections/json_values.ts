@@ -16,8 +16,19 @@ export const own = (holder: unknown, name: string): unknown =>
   Object.hasOwn(Object(holder), name) ? (holder as Members)[name] : undefined;
 
 /** Whether two values have the same JSON, in any order of their fields. */
-export const isSame = (a: unknown, b: unknown): boolean =>
-  a === b || JSON.stringify(a) === JSON.stringify(b) || sortedJson(a) === sortedJson(b);
+export const isSame = (a: unknown, b: unknown): boolean => isEqual(a, b) || sortedJson(a) === sortedJson(b);
+
+/** Whether two values are the same plain data. That needs no conversion. */
+export function isEqual(a: unknown, b: unknown): boolean {
+  if (a === b) return true;
+  if (Array.isArray(a)) return Array.isArray(b) && a.length === b.length && a.every((item, at) => isEqual(item, b[at]));
+  if (!isPlainObject(a) || !isPlainObject(b)) return false;
+  const names = Object.keys(a);
+  return names.length === Object.keys(b).length &&
+    names.every((name) => Object.hasOwn(b, name) && isEqual(a[name], b[name]));
+}
+
+const isPlainObject = (value: unknown): value is Members => isRecord(value) && classOf(value) === null;
 
 export const sortedJson = (value: unknown): string =>
   JSON.stringify(

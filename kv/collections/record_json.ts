@@ -8,7 +8,7 @@
  */
 import { cannotStore, invalid, storeAttempt } from "./errors.ts";
 import type { Handle } from "./handle.ts";
-import { classOf, findInstance, isSame, type Members, plain } from "./json_values.ts";
+import { classOf, findInstance, isEqual, isSame, type Members, plain } from "./json_values.ts";
 import { unfit } from "./requests.ts";
 import { type Checking, describeIssues, isIdUndeclared, run, type Schema, typed, validate } from "./schema.ts";
 import { withUnconverted, withUnknown } from "./stored_fields.ts";
@@ -106,10 +106,10 @@ function finalJson({ handle, id, old }: Target, fields: Members): string {
 }
 
 /** The store checks the indexes that it has. It may still lack one that was added to an existing collection. */
-function checkFit({ nonUnique }: Handle, id: string, record: Members, json: string): void {
-  if (entriesOf(nonUnique, id, record).length === nonUnique.length) return;
+function checkFit({ unsynced }: Handle, id: string, record: Members, json: string): void {
+  if (entriesOf(unsynced, id, record).length === unsynced.length) return;
   // A Date or an undefined field fits only as JSON.
-  const index = nonUnique[entriesOf(nonUnique, id, JSON.parse(json)).length];
+  const index = unsynced[entriesOf(unsynced, id, JSON.parse(json)).length];
   if (index !== undefined) throw unfit(id, labelOf(index));
 }
 
@@ -152,6 +152,7 @@ function* instabilityOf(schema: Schema, id: string | null, json: string, output:
     return `the schema makes ${part} an instance of ${instance.type}, but a read returns only JSON`;
   }
   const next = withoutId(again.value);
+  if (isEqual(output, next)) return null;
   const changed = Object.keys({ ...output, ...next }).find((name) => !isSame(output[name], next[name]));
   return changed === undefined ? null : `at each update, the schema would change ${quote(changed)} again`;
 }

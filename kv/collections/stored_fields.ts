@@ -7,7 +7,7 @@
  * @module
  */
 import { cannotStore } from "./errors.ts";
-import { isSame, own, plain, sortedJson } from "./json_values.ts";
+import { isEqual, isSame, own, plain, sortedJson } from "./json_values.ts";
 import { isRecord } from "../../raft/common/arguments.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
@@ -23,7 +23,7 @@ export interface Validated {
  */
 export function withUnconverted(next: Validated, old: Validated): unknown {
   const { given, output } = next;
-  if (output === given || old.output === old.given) return output;
+  if (isEqual(old.output, old.given) || isEqual(output, given)) return output;
   const parts = [given, output, old.given, old.output];
   const undo = (name: string, oldName: string): unknown => withUnconverted(partOf(next, name), partOf(old, oldName));
 
@@ -31,7 +31,6 @@ export function withUnconverted(next: Validated, old: Validated): unknown {
     const fields = Object.keys(output as object).map((name) => [name, undo(name, name)] as const);
     return fields.every(([name, value]) => value === own(output, name)) ? output : Object.fromEntries(fields);
   }
-  if (isSame(output, given)) return output;
   if (hasSameLengths(next) && hasSameLengths(old)) {
     // Elements may have moved.
     const positions = new Map(old.given.map((item, at) => [sortedJson(item), at]));
@@ -50,7 +49,7 @@ const hasSameLengths = (part: Validated): part is Record<keyof Validated, unknow
 
 /** Adds the fields that the schema has stripped from `given`, with their stored values: new ones would be unchecked. */
 export function withUnknown(output: unknown, given: unknown, stored: unknown): unknown {
-  if (output === given) return output;
+  if (isEqual(output, given)) return output;
   if (Array.isArray(output) && Array.isArray(given) && Array.isArray(stored)) {
     return elementsWithUnknown(output, given, stored);
   }

@@ -37,6 +37,11 @@ Deno.test("stored numbers: a long one keeps its digits where it moves, and a new
   for (const [stored, change, expected] of cases) assertEquals(updated(stored, change), expected);
 });
 
+Deno.test("stored numbers: a record without such numbers is not parsed again", () => {
+  const stored = JSON.stringify({ at: new Date(0), n: [-1, 0.1 + 0.2, 1e21], id: "1e5-007", digits: "1".repeat(1e6) });
+  assertEquals(withStoredNumbers("not even JSON", stored, ""), "not even JSON");
+});
+
 Deno.test("stored numbers: two that round to one value are never confused", () => {
   assertEquals(updated(`{"x":${a},"y":${b}}`, ({ x, y }) => ({ y, x })), `{"y":${b},"x":${a}}`);
   assertEquals(updated(`[${a},${b}]`, (old) => [1, ...old]), `[1,${a},${b}]`);
