@@ -18,6 +18,7 @@ import {
 } from "../mod.ts";
 import { sourceOf } from "../raft/rsm/machine/state_machine.ts";
 import { slow } from "./support/slow.ts";
+import { nodeKey } from "./support/node_key.ts";
 
 const listen = "127.0.0.1:0";
 const app = { state: () => ({ count: 0 }), commands: { add: (state: { count: number }) => ++state.count } };
@@ -28,7 +29,7 @@ class Setup {
   constructor(readonly stack: AsyncDisposableStack, readonly directory: string) {}
 
   node(id = "n1") {
-    return { id, listen, peers: { [id]: listen }, dataDir: `${this.directory}/${id}`, onEvent() {} };
+    return { id, listen, peers: { [id]: listen }, dataDir: `${this.directory}/${id}`, nodeKey, onEvent() {} };
   }
 
   async store(clusterName = "balsa"): Promise<string[]> {

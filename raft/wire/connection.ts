@@ -86,6 +86,7 @@ export class Connection {
   #hasNotifiedClosed = false;
   #closeReason = "";
   #isPaused = false;
+  #hasProvenKey = false;
   #receivedBytes = 0;
   #timer: Timer;
   /**
@@ -119,6 +120,16 @@ export class Connection {
   /** Whether the other side has a client-only certificate; undefined without TLS. See {@link Socket.isOnlyClient}. */
   get isOnlyClient(): boolean | undefined {
     return this.#socket.isOnlyClient;
+  }
+
+  /** Whether the other side has proved the node key; see `node_proof.ts`. */
+  get hasProvenKey(): boolean {
+    return this.#hasProvenKey;
+  }
+
+  /** Called by the handshake when the other side has proved the node key. */
+  markKeyProven(): void {
+    this.#hasProvenKey = true;
   }
 
   /** Whether frames can still be sent. */

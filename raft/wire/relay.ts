@@ -5,7 +5,7 @@
  *
  * Invariants:
  * - **A relayed client has exactly its own rights.** The leader gets its token, and never takes it for a node unless
- *   it is one. A leader of 0.10 would serve the log to the relay's certificate, so of the requests about members only
+ *   it is one: the relay proves the node key only for a client that has. A leader of 0.10 would serve the log to the relay's certificate, so of the requests about members only
  *   an operator's pass. The leader counts the connection toward the limit of the client's host.
  * - **One hop, to this node's leader**, at the address of the open peer link. The client names neither.
  * - **Only a voter relays.** It could become the leader anyway, whereas a firewall may rely on a non-voter to take no
@@ -24,6 +24,7 @@ import { dial } from "./dial.ts";
 import { FrameAssembler, frameOf, isPing, pingFrame } from "./frame.ts";
 import type { Hello } from "./hello.ts";
 import type { AcceptedConnection } from "./listener.ts";
+import { withNodeKey } from "./node_proof.ts";
 import { encodeRelayedReply, relayedHello } from "./relay_hello.ts";
 
 /** Reading from one side stops while more bytes than this wait for the other side. */
@@ -82,7 +83,7 @@ export class Relay {
       frame: () => client.close("it did not wait for the reply to its hello"),
       closed: () => clientLeft.abort(),
     }, () => true);
-    const outcome = await dial(network, target.address, {
+    const outcome = await dial(client.hasProvenKey ? network : withNodeKey(network, undefined), target.address, {
       hello: relayedHello(hello, client, target.id),
       clock,
       limits,

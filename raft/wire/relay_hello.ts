@@ -38,7 +38,7 @@ export const cannotRelay = "it cannot relay: ";
 /** The client's address goes into the audit log, so it may contain neither spaces nor control characters. */
 const plainAddress = /^[!-~]{1,128}$/;
 
-type Remote = Pick<Connection, "isOnlyClient" | "remoteAddress">;
+type Remote = Pick<Connection, "isOnlyClient" | "remoteAddress"> & Partial<Pick<Connection, "hasProvenKey">>;
 
 /** Returns the hello that a relaying node sends to the leader for a client. */
 export function relayedHello(hello: Hello, client: Remote, leader: NodeId): Hello {
@@ -57,16 +57,18 @@ export function relayedHello(hello: Hello, client: Remote, leader: NodeId): Hell
 }
 
 /** Returns who has sent a hello, directly or through a relay. */
-export function callerOf(hello: Hello, { isOnlyClient, remoteAddress }: Remote): Caller {
+export function callerOf(hello: Hello, { isOnlyClient, hasProvenKey, remoteAddress }: Remote): Caller {
   const { token = "" } = hello;
-  const isFromNode = isOnlyClient === undefined ? hello.nodeId !== "" : !isOnlyClient;
+  const isProven = isOnlyClient === false || hasProvenKey === true;
+  const isFromNode = isProven || (isOnlyClient === undefined && hello.nodeId !== "");
   const isRelayed = hello.address.startsWith(relayMark) && isOnlyClient !== true;
-  if (!isRelayed) return { token, isNode: isFromNode, address: remoteAddress };
+  if (!isRelayed) return { token, isNode: isFromNode, isProven, address: remoteAddress };
   const address = hello.address.slice(relayMark.length);
   return {
     token: token === noToken ? "" : token,
     // With any token, the certificate is only the relay's.
     isNode: isFromNode && token === "",
+    isProven,
     address: plainAddress.test(address) ? address : "an unknown address",
     relayedBy: remoteAddress,
   };

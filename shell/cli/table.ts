@@ -11,6 +11,7 @@ import { demoCommand } from "./demo.ts";
 import { diskCommands } from "./disk.ts";
 import { mapReduceCommands } from "./mapreduce.ts";
 import { nodeCommand } from "./node.ts";
+import { nodeKeyCommand } from "./node_key.ts";
 import { replicateCommands } from "./replicate.ts";
 import { shardCommands } from "./shards.ts";
 import { snapshotCommands } from "./snapshot.ts";
@@ -31,4 +32,5 @@ export const commands: readonly Command<Output>[] = [
   ...snapshotCommands,
   ...diskCommands,
   ...tlsCommands,
+  nodeKeyCommand,
 ];

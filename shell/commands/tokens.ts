@@ -30,7 +30,7 @@ export const tokenCommands: readonly ShellCommand[] = [
       "- Unknown outcome. After a timeout or an interrupt, the token may be in",
       "  force. The command then fails, but prints the token with a warning.",
       "- Node identity. A connection is treated as a node's if its certificate",
-      "  names hosts or, without TLS, if it claims to be a node. A node needs no",
+      "  names hosts or, without TLS, if it proves the node key. A node needs no",
       "  token, but if it sends one, that token's rights apply.",
       "- Without a token, every client that can connect may read the status of the",
       "  nodes and the list of members. In a sharded store, it may also read the",
@@ -52,6 +52,7 @@ export const tokenCommands: readonly ShellCommand[] = [
       ["--write", "Allow writes"],
       ["--admin", "Allow saving snapshots and changing members and tokens"],
       ["--prefix <prefix>", "Allow access only to keys with this prefix"],
+      ["--node-key <file:file>", "Prove the nodes' key instead of sending a token, to replace a lost admin token"],
     ],
     run: addToken,
   },
@@ -88,7 +89,7 @@ async function addToken(context: ShellContext, flags: Flags, [name = ""]: readon
       output.result(await tokens.add(token, { ...limits, signal }).catch((error) => printUnconfirmed(context, error)));
       output.note("This token will not be shown again. Pass it to commands in BALSA_TOKEN or with --token");
       if (isPrompt(context) && !context.hasToken) output.note(reopenAdvice(context));
-    });
+    }, flags.text("nodeKey") ?? undefined);
   } catch (error) {
     if (!termination.signal.aborted || isPrompt(context)) throw error;
     const isUnknown = error instanceof CommandFailed && error.exitCode === exitUnknown;
@@ -128,25 +129,26 @@ async function printTokens(context: ShellContext, flags: Flags): Promise<void> {
 }
 
 const noTokensNote = "There are no tokens: every client that can connect has full access";
-const lostTokenAdvice = "If no admin token is left, repeat this with a node's certificate and no token. If the nodes " +
-  "have no certificates, first restart them with those of `balsa tls init`";
+const lostTokenAdvice = "If no admin token is left, create one with a node's certificate and no token, or else with " +
+  "`balsa token add rescue --admin --node-key node.key`. If the nodes have neither, first run " +
+  "`balsa node-key node.key`, and restart them with `BALSA_NODE_KEY=node.key` in their environment";
 
 type TokenAction = (tokens: TokenCalls, limits: Parameters<TokenCalls["list"]>[0]) => Promise<void>;
 
 /** Like {@link call}, for a call that changes the tokens. */
-function change(context: ShellContext, act: TokenAction): Promise<void> {
+function change(context: ShellContext, act: TokenAction, nodeKey?: string): Promise<void> {
   return call(context, (tokens, limits) =>
     act(tokens, limits).catch((error) => {
       // This may be a refusal too: a change of the tokens can forbid its own retry.
       if (!isOutcomeUnknown(error)) throw error;
       if (context.signal.aborted) throw new Interrupted("Interrupted; the change may still take effect", exitUnknown);
       throw new CommandFailed(error.message, exitUnknown);
-    }));
+    }), nodeKey);
 }
 
-async function call(context: ShellContext, act: TokenAction): Promise<void> {
+async function call(context: ShellContext, act: TokenAction, nodeKey?: string): Promise<void> {
   const { signal, timeoutMs } = context;
-  await using tokens = context.tokens();
+  await using tokens = context.tokens(nodeKey);
   try {
     await act(tokens, { signal, timeoutMs: timeoutMs ?? defaultTimeoutMs });
   } catch (error) {

@@ -11,7 +11,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   "Keys": ["del", "cas", "incr", "ttl", "expire", "mget", "scan", "ls", "sizes", "txn", "collections"],
   "Coordination": ["watch", "lease", "lock", "locks", "queue"],
   "Cluster": ["node", "status", "leader", "member", "stop", "restart", "shards", "join", "leave", "move", "rebalance"],
-  "Security": ["token", "tls"],
+  "Security": ["token", "tls", "node-key"],
   "Maintenance": ["export", "import", "snapshot", "upgrade", "disk", "recover", "give-up"],
   "Programs": ["state", "call", "jobs", "connect", "mapreduce"],
 };

@@ -17,9 +17,11 @@ import {
   askLeader,
   MembersClient,
   type MembersClientOptions,
+  networkOfTool,
   networkWith,
   realClock,
   realNetwork,
+  realRandom,
   roundTripTimeoutMs,
   RpcConnectError,
   slowLookupMs,
@@ -60,8 +62,8 @@ export interface ShellContext {
   readonly stdinIsFree: boolean;
   /** Creates a membership client for one call. */
   readonly members: (options: MemberCallOptions) => MembersClient;
-  /** Creates an access token client for one call. */
-  readonly tokens: () => TokenCalls;
+  /** Creates an access token client for one call. With the path of the node key, it calls as a node, without a token. */
+  readonly tokens: (nodeKey?: string) => TokenCalls;
   /**
    * Requests the status of every server, and reports servers that cannot be reached as down. `timeoutMs` applies to
    * each step, from the DNS lookup to the reply.
@@ -139,10 +141,14 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
     hasToken: token !== undefined,
     stdinIsFree: target.stdinIsFree ?? false,
     members: (calls) => new MembersClient(target.servers, { tls, token, clusterName, network, ...calls }),
-    tokens: () =>
-      target.isSharded === true
-        ? new ShardTokens(target.servers, { tls, token })
-        : new TokensClient(target.servers, { tls, token, clusterName, network }),
+    tokens(nodeKey) {
+      const identity = nodeKey === undefined
+        ? { tls, token, network }
+        : { tls, network: networkOfTool({ nodeKey, tls }, { network, random: realRandom }) };
+      return target.isSharded === true
+        ? new ShardTokens(target.servers, identity)
+        : new TokensClient(target.servers, { ...identity, clusterName });
+    },
     askServers: (signal, timeoutMs) =>
       Promise.all(target.servers.map((address) => askServer(clerk, address, signal, timeoutMs))),
     async askLeader(clusterId, address, signal) {

@@ -1,4 +1,4 @@
-/** Follows "Replace a lost token" in `docs/security.md`, on a node that has no certificate. */
+/** Follows "Replace a lost token" in `docs/security.md`, on a node that has no key yet. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { rmSync } from "node:fs";
 import { KvServer, realPlatform, TokensClient } from "../../mod.ts";
@@ -6,9 +6,10 @@ import { freeAddress } from "../support/free_ports.ts";
 import { runScript } from "../support/script.ts";
 
 const guide = Deno.readTextFileSync(new URL("../../docs/security.md", import.meta.url));
+const [, keyCommands] = /### Give the nodes a key\n[^]*?```sh.*\n([^`]+)/.exec(guide);
 const [, commands] = /### Replace a lost token\n[^]*?```sh.*\n([^`]+)/.exec(guide);
 
-Deno.test("the guide replaces a lost admin token, and the new one works without TLS", async () => {
+Deno.test("the guide replaces a lost admin token, and the new one works without the key", async () => {
   using stack = new DisposableStack();
   const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => rmSync(path, { recursive: true }));
   const listen = freeAddress();
@@ -23,10 +24,12 @@ Deno.test("the guide replaces a lost admin token, and the new one works without 
     await assertRejects(() => run("balsa token add rescue --admin"), Error, "requires a token");
   });
 
-  await run(`balsa tls init --peers n1=${listen}`);
-  const tls = { cert: `${cwd}/tls/n1.crt`, key: `${cwd}/tls/n1.key`, ca: `${cwd}/tls/ca.crt` };
+  await run(keyCommands);
+  const nodeKey = `${cwd}/node.key`;
   const outdated = `export BALSA_TOKEN=undone.${"0".repeat(64)}`;
-  const [token] = /rescue\.\w{64}/.exec(await withNode({ tls }, () => run(`${outdated}\n${commands}`)));
+  const [token] = /rescue\.\w{64}/.exec(
+    await withNode({ nodeKey }, () => run(`${outdated}\n${commands}\necho $BALSA_TOKEN`)),
+  );
 
   await withNode({}, async () => {
     await using tokens = new TokensClient([listen], { ...realPlatform, token });

@@ -13,6 +13,7 @@ import { Simulation } from "../../raft/testing/mod.ts";
 import { AppCluster } from "../raft/rsm/replicate/app_cluster.ts";
 import { ShardedWorld } from "../support/sharded_world.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";
+import { nodeKey } from "../support/node_key.ts";
 
 /** What a test can do to any of the clusters. Their clients run on the machine "client". */
 export interface Deployment {
@@ -74,7 +75,7 @@ export function withPlainStore(test: (store: Store<Clerk>) => Promise<void>): Pr
 /** Runs a test with a sharded store of two groups. */
 export function withShardedStore(test: (store: Store<ShardClerk>) => Promise<void>): Promise<void> {
   return simulate(async (simulation) => {
-    const world = new ShardedWorld(simulation, { groups: [1, 2], servers: 1, shardCount: 4, hashTags: true });
+    const world = new ShardedWorld(simulation, { groups: [1, 2], servers: 1, shardCount: 4, hashTags: true, nodeKey });
     world.startAll();
     await world.controller().join(world.groups(1, 2));
     const { network, clock, random } = simulation.process("client").start();

@@ -51,6 +51,8 @@ export class Operator extends Machines {
   readonly servers = new Map<string, Server>();
   /** The value of `BALSA_TOKEN`. */
   token: string | undefined;
+  /** The value of `BALSA_NODE_KEY`, for nodes and commands. */
+  nodeKey: string | undefined;
   /** The value of `BALSA_SERVERS`. */
   defaultServers: string | undefined;
   /** Starts a server of the kind under test. */
@@ -72,7 +74,13 @@ export class Operator extends Machines {
     const log: string[] = [];
     this.#logs.set(name, log);
     this.#contacts.set(name, contacts);
-    const options = { id: name, listen: this.address(name), dataDir: this.dataDir(name), ...contacts };
+    const options = {
+      id: name,
+      listen: this.address(name),
+      dataDir: this.dataDir(name),
+      nodeKey: this.nodeKey,
+      ...contacts,
+    };
     this.servers.set(name, await this.startServer({ ...options, onEvent: ({ message }) => log.push(message) }));
   }
 
@@ -98,10 +106,15 @@ export class Operator extends Machines {
 
   override async balsa(...args: string[]): Promise<CommandOutcome> {
     const output = new RecordedOutput();
-    const variables = new Map([["BALSA_TOKEN", this.token], ["BALSA_TIMEOUT", "30s"], [
-      "BALSA_SERVERS",
-      this.defaultServers,
-    ]]);
+    const variables = new Map([
+      ["BALSA_TOKEN", this.token],
+      ["BALSA_NODE_KEY", this.nodeKey],
+      ["BALSA_TIMEOUT", "30s"],
+      [
+        "BALSA_SERVERS",
+        this.defaultServers,
+      ],
+    ]);
     const variable = (name: string): string | undefined => variables.get(name);
     const code = await runProgram(args, output, { variable, readFile: Deno.readTextFileSync });
     return { code, out: [...output.results, ...output.raws].join("\n"), err: output.notes.join("\n") };

@@ -49,6 +49,8 @@ export interface ShardedWorldOptions {
   readonly heapLimitOf?: (group: GroupId) => number;
   /** See `ShardServerOptions.upgradeAfterMs`. */
   readonly upgradeAfterMs?: number | undefined;
+  /** The servers' key, which a store with tokens needs. A function is called at each start. */
+  readonly nodeKey?: string | ((name: string) => string | undefined);
   /** Called when a server stops without being asked to. */
   readonly onStopped?: (name: string, reason: Error) => void;
 }
@@ -86,6 +88,11 @@ export class ShardedWorld {
     this.#groups = [...options.groups];
     this.controllerNames = Array.from({ length: this.#size }, (_, at) => `${this.#prefix}c${at + 1}`);
     this.controllers = Object.values(this.#controllerPeers);
+  }
+
+  /** The running servers of the controller. */
+  get controllerServers(): readonly KvServer[] {
+    return [...this.#controllerServers.values()];
   }
 
   /** Names of a group's servers, the non-voters last. */
@@ -151,7 +158,15 @@ export class ShardedWorld {
       else this.#options.onStopped(name, error);
     };
     const { maxRaftState = 4_000 } = this.#options;
-    const common = { id: name, dataDir: "data", platform, maxRaftState: maxRaftState ?? undefined, onStopped: failed };
+    const nodeKey = this.#nodeKeyOf(name);
+    const common = {
+      id: name,
+      dataDir: "data",
+      platform,
+      maxRaftState: maxRaftState ?? undefined,
+      onStopped: failed,
+      ...nodeKey && { nodeKey },
+    };
     if (group === undefined) {
       const peers = this.#controllerPeers;
       KvServer.start({ ...common, listen: peers[name] ?? "", peers, clusterName: controllerClusterName }).then(
@@ -209,10 +224,10 @@ export class ShardedWorld {
   }
 
   /** Returns a backup of all shards. */
-  async saveShards(signal?: AbortSignal): Promise<ShardsBackup> {
+  async saveShards(signal?: AbortSignal, token?: string): Promise<ShardsBackup> {
     const platform = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
     await using controller = this.controller();
-    const { chunks, ...origin } = await stateOfShards(controller, { platform, ...signal && { signal } });
+    const { chunks, ...origin } = await stateOfShards(controller, { platform, token, ...signal && { signal } });
     const bytes = new CborWriter();
     for await (const chunk of chunks) bytes.raw(chunk);
     const read = async function* (from = 0): AsyncGenerator<Uint8Array> {
@@ -226,7 +241,12 @@ export class ShardedWorld {
   async restoreShards(backup: ShardsBackup, ...groups: readonly GroupId[]): Promise<void> {
     const platform = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
     const listen = `127.0.0.1:${this.#firstPort + 99}`;
-    await restoreShardsBackup(backup, this.controllers, { platform, listen, groups: this.groups(...groups) });
+    await restoreShardsBackup(backup, this.controllers, {
+      platform,
+      listen,
+      nodeKey: this.#nodeKeyOf("restore"),
+      groups: this.groups(...groups),
+    });
   }
 
   /** Restarts all of a group's servers with empty directories. */
@@ -329,7 +349,7 @@ export class ShardedWorld {
   }
 
   /** A client of the controller. */
-  controller(controllers = this.controllers): ShardController {
+  controller(controllers = this.controllers, token?: string): ShardController {
     const { network, clock, random } = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
     const { shardCount = 12, hashTags = false } = this.#options;
     return new ShardController(controllers, {
@@ -338,6 +358,7 @@ export class ShardedWorld {
       random,
       shardCount,
       hashTags,
+      token,
       attemptTimeoutMs: 500,
       timeoutMs: Infinity,
     });
@@ -433,6 +454,11 @@ export class ShardedWorld {
         await this.#simulation.sleep(50);
       }
     }
+  }
+
+  #nodeKeyOf(name: string): string | undefined {
+    const { nodeKey } = this.#options;
+    return typeof nodeKey === "function" ? nodeKey(name) : nodeKey;
   }
 
   get #prefix(): string {

@@ -13,6 +13,7 @@ import { freeAddress } from "../support/free_ports.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 import { until } from "../support/until.ts";
 import { click, literal, openBrowser, select, type, untilEditor, untilKeys, untilValue } from "./page_steps.ts";
+import { nodeKey } from "../support/node_key.ts";
 
 interface World {
   readonly page: BrowserPage;
@@ -367,7 +368,11 @@ Deno.test({
     const cluster = cleanup.use(ProcessCluster.start({
       clientTimeoutMs: 60_000,
       commandLine: (settings) =>
-        nodeCommandLine({ ...settings, api: { listen: new URL(apis[settings.id] ?? "").host, origins: [listed] } }),
+        nodeCommandLine({
+          ...settings,
+          nodeKey,
+          api: { listen: new URL(apis[settings.id] ?? "").host, origins: [listed] },
+        }),
     }));
     const clerk = cleanup.use(cluster.client());
     const page = cleanup.use(await BrowserPage.start());

@@ -52,10 +52,12 @@ export class BackupSource {
   }
 
   /** Starts listening for the groups' requests. */
-  serve(options: Pick<NodeOptions, "listen" | "tls" | "insecure" | "platform">): Promise<ServedPort> {
-    const { listen, tls, insecure, platform = realPlatform } = options;
+  serve(
+    options: Pick<NodeOptions, "listen" | "advertise" | "tls" | "nodeKey" | "insecure" | "platform">,
+  ): Promise<ServedPort> {
+    const { listen, advertise, tls, nodeKey, insecure, platform = realPlatform } = options;
     const identity = { id: "backup", clusterName: clusterNameOf(backupGroup), clusterId: idOf(this.#backup.info) };
-    return servePort<GroupRequest>({ ...identity, listen, tls, insecure, platform }, {
+    return servePort<GroupRequest>({ ...identity, listen, advertise, tls, nodeKey, insecure, platform }, {
       readRequest: readGroupRequest,
       onRequest: (request, respond, { caller }) =>
         void this.#answer(request, caller).then(respond, (error) => {
@@ -72,7 +74,9 @@ export class BackupSource {
         return stepDoneReply;
       case "fetch":
         // As with a real group, only nodes may fetch the data.
-        if (this.#backup.configuration.tokens.length === 0 || caller.isNode) return await this.#fetch(request);
+        if (this.#backup.configuration.tokens.length === 0 || (caller.isNode && caller.isProven)) {
+          return await this.#fetch(request);
+        }
         return refusalReply({ kind: "forbidden", message: "only the nodes of a group may fetch shards" });
       case "shard":
         return refusalReply({ kind: "elsewhere", number: this.number });

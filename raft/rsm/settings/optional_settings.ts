@@ -28,6 +28,8 @@ export interface OptionalSettings {
   readonly advertise?: string | undefined;
   /** See `NodeOptions.preferredLeaders`. */
   readonly preferredLeaders?: readonly string[] | undefined;
+  /** See `NodeOptions.nodeKey`. */
+  readonly nodeKey?: string | undefined;
   /** Address of the node's HTTP endpoints, `HOST:PORT`. */
   readonly http?: string | undefined;
   /** Maximum number of open client connections. */
@@ -69,6 +71,16 @@ const definitions: Definitions = {
   preferredLeaders: {
     offeredBy: "servers",
     ...oneFlag("preferredLeaders", names, "Nodes that lead while they are healthy: n1,n2,…; the same on all nodes"),
+  },
+  nodeKey: {
+    offeredBy: "servers",
+    flags: [{
+      name: "nodeKey",
+      placeholder: "file",
+      help: "The key that all nodes share, from balsa node-key; several nodes with tokens need it or TLS",
+      write: (path) => path,
+    }],
+    read: (flags) => flags.text("nodeKey") ?? undefined,
   },
   http: {
     offeredBy: "servers",

@@ -15,15 +15,18 @@ import { until } from "../../support/until.ts";
 import { type LinkProfile, SlowLink } from "../slow_link.ts";
 import { type Access, addToken, type Layer, type NodeAddresses, statusOf, type Target } from "./target.ts";
 import type { Setup } from "./trial.ts";
+import { nodeKey } from "../../support/node_key.ts";
 
 export class TrialCluster implements AsyncDisposable {
   readonly #resources = new AsyncDisposableStack();
   readonly #nodes: ProcessCluster;
   readonly #addresses: NodeAddresses[] = [];
+  readonly #nodeKey: string | undefined;
   readonly #isSmall: boolean;
   #access: Access;
 
-  private constructor(layer: Layer, tls: TlsOptions | undefined, isSmall: boolean) {
+  private constructor(layer: Layer, tls: TlsOptions | undefined, isSmall: boolean, key: string | undefined) {
+    this.#nodeKey = key;
     this.#isSmall = isSmall;
     this.#nodes = this.#resources.use(new ProcessCluster({ tls, mayExit: true }));
     const servers = layer === "sharded" ? this.#startController(tls) : this.#nodes.addresses;
@@ -33,7 +36,7 @@ export class TrialCluster implements AsyncDisposable {
   static async start(layer: Layer, isSmall: boolean, { hasTokens, link }: Setup = {}): Promise<TrialCluster> {
     const tls = link && (await TestCertificates.make()).of("node");
     await using onFailure = new AsyncDisposableStack();
-    const cluster = onFailure.use(new TrialCluster(layer, tls, isSmall));
+    const cluster = onFailure.use(new TrialCluster(layer, tls, isSmall, hasTokens ? nodeKey : undefined));
     for (const id of cluster.#nodes.ids) cluster.#startNode(id, link);
     await cluster.target();
     if (layer === "sharded") await cluster.#join();
@@ -82,7 +85,8 @@ export class TrialCluster implements AsyncDisposable {
     const controller = ProcessCluster.start({
       count: 1,
       tls,
-      commandLine: (settings) => nodeCommandLine({ ...settings, clusterName: controllerClusterName }),
+      commandLine: (settings) =>
+        nodeCommandLine({ ...settings, nodeKey: this.#nodeKey, clusterName: controllerClusterName }),
     });
     return this.#resources.use(controller).addresses;
   }
@@ -96,11 +100,21 @@ export class TrialCluster implements AsyncDisposable {
     const http = freeAddress();
     this.#addresses.push({ listen, api, http });
     if (layer === "replicate") {
-      const program = [import.meta.resolve("./program.ts"), JSON.stringify({ id, listen, peers, dataDir })];
+      const program = [
+        import.meta.resolve("./program.ts"),
+        JSON.stringify({ id, listen, peers, dataDir, nodeKey: this.#nodeKey }),
+      ];
       return this.#spawn(id, ["run", "-A", "--no-config", ...nodeFlags, ...program]);
     }
     const group = { clusterName: controllerClusterName, shards: { group: 1, controllers: servers } };
-    const args = nodeCommandLine({ ...settings, peers, http, api: { listen: api }, ...layer === "sharded" && group });
+    const args = nodeCommandLine({
+      ...settings,
+      nodeKey: this.#nodeKey,
+      peers,
+      http,
+      api: { listen: api },
+      ...layer === "sharded" && group,
+    });
     this.#spawn(id, args);
   }
 

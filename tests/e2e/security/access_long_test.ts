@@ -58,7 +58,7 @@ Deno.test("access: over TLS, a call whose token lacks the required right gets a 
   );
 });
 
-Deno.test("access: the refusal of a token command says how to replace a lost token without TLS", async () => {
+Deno.test("access: the refusal of a token command says how to replace a lost token with a certificate", async () => {
   let certificate = {};
   const commandLine = (settings) => nodeCommandLine({ ...settings, ...certificate });
   await using nodes = ProcessCluster.start({ count: 1, commandLine });
@@ -77,7 +77,7 @@ Deno.test("access: the refusal of a token command says how to replace a lost tok
   for (const flags of [[], [`--token=undone.${"0".repeat(64)}`]]) {
     const { code, note } = await addAdmin("ops", ...flags);
     assertEquals(code, 1);
-    assertStringIncludes(note, "`balsa tls init`");
+    assertStringIncludes(note, "a node's certificate");
   }
   const node = certificates.of("node");
   await restart({ tls: node });

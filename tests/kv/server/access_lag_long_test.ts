@@ -6,10 +6,11 @@ import { presentedToken } from "../../../raft/rsm/service/tokens.ts";
 import { tokensProtocol } from "../../../raft/rsm/service/client/tokens_client.ts";
 import { Simulation } from "../../../raft/testing/simulation.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
+import { nodeKey } from "../../support/node_key.ts";
 
 /** Starts three simulated servers. Returns a Clerk with the token "app", and a function that removes the token. */
 async function start(simulation: Simulation) {
-  const cluster = new KvCluster(simulation);
+  const cluster = new KvCluster(simulation, { nodeKey });
   await cluster.startAll();
   // Do not use a TokensClient, because it always generates random secrets.
   const tokens = new ServiceClient(cluster.addresses, tokensProtocol, {

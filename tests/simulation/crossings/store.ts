@@ -22,6 +22,7 @@ import { addToken } from "../operations/administration.ts";
 import type { Connection } from "../operations/client.ts";
 import { Violation } from "../checks/violation.ts";
 import type { CrossingsPlan } from "./plan.ts";
+import { nodeKey } from "../../support/node_key.ts";
 
 export type AnyClerk = Clerk | ShardClerk;
 
@@ -177,7 +178,14 @@ export class Store {
       this.note(`${id} ${event}: ${message}`);
       if (String(event) === "requestFailed") fail(message);
     };
-    const common = { ...given, quotaBytes, maxRaftState: 4_000, onEvent, onStopped: fail };
+    const common = {
+      ...given,
+      quotaBytes,
+      maxRaftState: 4_000,
+      onEvent,
+      onStopped: fail,
+      ...this.plan.hasTokens && { nodeKey },
+    };
     const alone = { ...common, peers: { [id]: listen } };
     const controllers = this.#controllers;
     if (id === controllerNode) return KvServer.start({ ...alone, clusterName: controllerClusterName });

@@ -10,6 +10,7 @@ import { decodeCbor, maxItems } from "../../../raft/common/encoding/cbor.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../reports/counters.ts";
 import { Violation } from "../checks/violation.ts";
+import { nodeKey } from "../../support/node_key.ts";
 
 export class OperationsCluster {
   readonly names: readonly string[];
@@ -107,6 +108,7 @@ export class OperationsCluster {
     };
     const peers = Object.fromEntries(this.names.map((name, at) => [name, this.addresses[at] ?? ""]));
     KvServer.start({
+      nodeKey,
       id,
       peers,
       platform,

@@ -7,6 +7,7 @@ import { Simulation } from "../../../../raft/testing/mod.ts";
 import { ShardedWorld } from "../../../support/sharded_world.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
 import { slow } from "../../../support/slow.ts";
+import { nodeKey } from "../../../support/node_key.ts";
 
 type Options = Pick<Platform, "network" | "clock" | "random"> & { readonly token?: string | undefined };
 type Failure = Error & { readonly secret?: string; readonly outcome?: string; readonly code?: string };
@@ -29,7 +30,7 @@ const stores: Record<string, (simulation: Simulation) => Promise<Store>> = {
     };
   },
   async ShardTokens(simulation) {
-    const world = new ShardedWorld(simulation, { groups: [1], servers: 1, shardCount: 1 });
+    const world = new ShardedWorld(simulation, { groups: [1], servers: 1, shardCount: 1, nodeKey });
     world.startAll();
     await world.controller().join(world.groups(1));
     return {

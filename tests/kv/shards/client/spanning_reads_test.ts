@@ -16,6 +16,7 @@ import { slow } from "../../../support/slow.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 import { configuration, threeGroups } from "../some_groups.ts";
+import { nodeKey } from "../../../support/node_key.ts";
 
 const keys = Array.from({ length: 40 }, (_, at) => `k/${10 + at}${at % 4 === 0 ? "/part" : ""}`);
 const prefix = "k/";
@@ -149,7 +150,7 @@ slow.test("shards: stale reads of a group fail over to a server of 0.15.0 that h
 slow.test("shards: a token for a prefix reads no other key from a group", async () => {
   // Secrets come from the real random number generator.
   using simulation = new Simulation({ seed: 1, guard: false });
-  const world = new ShardedWorld(simulation, { groups: [1], servers: 1, shardCount: 4 });
+  const world = new ShardedWorld(simulation, { groups: [1], servers: 1, shardCount: 4, nodeKey });
   await simulation.run(async () => {
     world.startAll();
     await filled(world, 1);

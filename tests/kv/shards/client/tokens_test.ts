@@ -4,11 +4,12 @@ import { ClerkError, ShardClerk, ShardTokens } from "../../../../kv/mod.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { ShardedWorld } from "../../../support/sharded_world.ts";
 import { slow } from "../../../support/slow.ts";
+import { nodeKey } from "../../../support/node_key.ts";
 
 Deno.test("ShardTokens: a change has reached the groups when it returns, and a silent group is reported", async () => {
   // Secrets come from the real random number generator.
   using simulation = new Simulation({ seed: 1, guard: false });
-  const world = new ShardedWorld(simulation, { groups: [1], servers: 1, shardCount: 2 });
+  const world = new ShardedWorld(simulation, { groups: [1], servers: 1, shardCount: 2, nodeKey });
   await simulation.run(async () => {
     world.startAll();
     const { network, clock, random } = simulation.process("administrator").start();
@@ -31,7 +32,7 @@ Deno.test("ShardTokens: a change has reached the groups when it returns, and a s
 for (const code of ["timeout", "aborted", "closed"]) {
   slow.test(`ShardTokens: a call that ends with "${code}" in any round trip never denies a change that it has made`, async () => {
     using simulation = new Simulation({ seed: 1, guard: false });
-    const world = new ShardedWorld(simulation, { groups: [1], servers: 1, shardCount: 2 });
+    const world = new ShardedWorld(simulation, { groups: [1], servers: 1, shardCount: 2, nodeKey });
     await simulation.run(async () => {
       world.startAll();
       await world.controller().join(world.groups(1));

@@ -19,7 +19,9 @@ Deno.test("shards: a watch is answered at once if its shard leaves while its rea
       callback({ kind: "done", answer });
     },
   };
-  const service = new GroupService({ machine, node: { replica, opened: { clock: new ManualClock() } } } as never);
+  const service = new GroupService(
+    { machine, node: { replica, opened: { clock: new ManualClock(), members: {} } } } as never,
+  );
   const index = machine.state.serving.get(1)!.store.history.index + 1;
   const query = { kind: "watch", key: "", isPrefix: true, index, offset: 0, maxBytes: 1_000 } as const;
   const client = { isOpen: true, version: currentVersion, caller: { isNode: true, address: "", token: "" } };
@@ -32,7 +34,9 @@ Deno.test("shards: a watch is answered at once if its shard leaves while its rea
 Deno.test("shards: a server that closes before it has caught up answers the fetches that it holds", () => {
   const { machine } = threeGroups().one;
   const replica = { node: { hasCaughtUp: false, readableState: { currentTerm: 1 } } };
-  const service = new GroupService({ machine, node: { replica, opened: { clock: new ManualClock() } } } as never);
+  const service = new GroupService(
+    { machine, node: { replica, opened: { clock: new ManualClock(), members: {} } } } as never,
+  );
   const client = { isOpen: true, version: currentVersion, caller: { isNode: true, address: "", token: "" } };
   const fetch = { kind: "fetch", shard: 1, source: { group: 1, frozenAt: 2, since: 2 }, offset: 0, by: 2 } as const;
   const replies: unknown[] = [];

@@ -14,6 +14,7 @@ import {
 } from "../../../../../mod.ts";
 import { InProcessCluster } from "../../../../support/in_process_cluster.ts";
 import { slow } from "../../../../support/slow.ts";
+import { nodeKey } from "../../../../support/node_key.ts";
 
 const platform = new MemoryPlatform();
 const { network, clock } = platform;
@@ -34,7 +35,7 @@ class SecuredCluster implements AsyncDisposable {
   }
 
   static async start(): Promise<SecuredCluster> {
-    const cluster = await InProcessCluster.start(3, { peers, platform });
+    const cluster = await InProcessCluster.start(3, { peers, platform, nodeKey });
     await using first = new TokensClient(addresses, { network });
     return new SecuredCluster(cluster, await first.add({ ...none, name: "ops", admin: true }));
   }

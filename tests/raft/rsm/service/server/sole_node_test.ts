@@ -17,6 +17,7 @@ import { frameHeaderBytes } from "../../../../../raft/wire/frame.ts";
 import { anonymousHello, decodeHello, encodeHello } from "../../../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../../../raft/wire/limits.ts";
 import { encodeMessageFrame } from "../../../../../raft/wire/message_codec.ts";
+import { nodeKey } from "../../../../support/node_key.ts";
 
 const address = "127.0.0.1:7001";
 const nodeId = "n9#claimed";
@@ -84,7 +85,7 @@ function test(name: string, body: (simulation: Simulation, server: KvServer) => 
     using simulation = new Simulation({ seed: 1, guard: false });
     await simulation.run(async () => {
       const platform = simulation.process("n1").start();
-      await using server = await KvServer.start({ dataDir: "data", listen: address, platform });
+      await using server = await KvServer.start({ dataDir: "data", listen: address, platform, nodeKey });
       await server.clerk().put("color", "blue");
       await body(simulation, server);
     });
@@ -111,7 +112,15 @@ test("with tokens, it grows, and is closed again once it has shrunk", async (sim
   const token = await addToken(simulation);
   const listen = "127.0.0.1:7002";
   const platform = simulation.process("n2").start();
-  await using second = await KvServer.start({ id: "n2", listen, join: [address], dataDir: "data", platform, token });
+  await using second = await KvServer.start({
+    id: "n2",
+    listen,
+    join: [address],
+    dataDir: "data",
+    platform,
+    token,
+    nodeKey,
+  });
   const members = new MembersClient([address], { network: platform.network, clock: platform.clock, token });
   await members.add("n2", listen);
   assertEquals(await second.clerk().get("color", { consistency: "stale" }), "blue");

@@ -1,0 +1,25 @@
+/**
+ * Creates the file of a node key.
+ *
+ * @module
+ */
+import { randomBytes } from "node:crypto";
+import { messageOf } from "../../raft/internal.ts";
+import { CommandFailed } from "../common/failure.ts";
+
+/** Writes a new key that only its owner may read, unless the file has one. Returns whether it has written one. */
+export async function createNodeKey(path: string): Promise<boolean> {
+  try {
+    const found = await Deno.stat(path).catch(() => null);
+    if (found !== null && (found.size > 0 || !found.isFile)) return false;
+    // A crash can leave the file empty.
+    if (found !== null) await Deno.remove(path);
+    using file = await Deno.open(path, { write: true, createNew: true, mode: 0o600 });
+    await file.write(new TextEncoder().encode(`${randomBytes(32).toString("hex")}\n`));
+    await file.sync();
+    return true;
+  } catch (error) {
+    if (error instanceof Deno.errors.AlreadyExists) return false;
+    throw new CommandFailed(`Cannot create the node key ${path}: ${messageOf(error)}; choose a writable directory`);
+  }
+}
