@@ -8,7 +8,6 @@
  * @module
  */
 import { ClerkError } from "./errors.ts";
-import { printable } from "../../raft/common/encoding/printable.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** A number that `JSON.stringify` writes as this text. */
@@ -133,6 +132,6 @@ class Restoration {
     const problem =
       `JavaScript cannot tell the stored numbers ${quote(text)} and ${quote(twin)} apart, and the update ` +
       "may have moved them; change the text with the Clerk's update(), or store such numbers as strings";
-    throw new ClerkError("invalid", printable(`${this.#attempt}: ${problem}`));
+    throw new ClerkError("invalid", `${this.#attempt}: ${problem}`);
   }
 }

@@ -8,7 +8,6 @@ import { ClerkError, type KeyCalls, type ReadResult, type TransactionComparison,
 import type { RecordRange } from "../operations/records.ts";
 import { indexesSuffix } from "../state/collections/catalog.ts";
 import { type Definition, type Indexer, indexerOf, parseObject, specOf } from "../state/collections/index_keys.ts";
-import { printable } from "../../raft/common/encoding/printable.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
 export type Doc = Record<string, unknown> & { id: string };
@@ -87,7 +86,6 @@ export class Handle {
   parseAsStored(id: string, stored: Value): Record<string, unknown> {
     const doc = parseObject(stored);
     if (doc !== null) return doc;
-    const key = printable(quote(this.records + id));
-    throw new ClerkError("wrongType", `Cannot read ${key}: it is no JSON object; correct it`);
+    throw new ClerkError("wrongType", `Cannot read ${quote(this.records + id)}: it is no JSON object; correct it`);
   }
 }

@@ -20,8 +20,9 @@ import { commit } from "./requests.ts";
 import { runAttempts } from "./transact.ts";
 import { checkFree, lookUp } from "./tx_reads.ts";
 import { isRepeat } from "./writes.ts";
-import { type CallOptions, ClerkError, type ReadResult, step } from "../client/mod.ts";
+import { type CallOptions, ClerkError, type ReadResult, step, type Value } from "../client/mod.ts";
 import { parseObject } from "../state/collections/index_keys.ts";
+import { isInternal } from "../state/collections/internal_keys.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /**
@@ -59,7 +60,7 @@ export async function migrate(
       position = await runAttempts(new Call(clerk, limits, Infinity), async (tx) => {
         // A smaller batch is less likely to meet a concurrent update again.
         if (runs++ > 0) size = Math.ceil(size / 2);
-        const saved = (parseObject(await tx.read(migration.key)) ?? { after: "", done: 0 }) as Position;
+        const saved = positionOf(migration.key, await tx.read(migration.key));
         seen.add(saved.done);
         return saved.after === null ? null : await migrateBatch(tx, migration, saved, size);
       });
@@ -78,6 +79,14 @@ export async function migrate(
     total ??= (await find(new Call(clerk, limits, Infinity), handle, allIds)).count;
     await onProgress({ done: position.done, total: isOver ? position.done : Math.max(position.done, total) });
   }
+}
+
+function positionOf(key: string, stored: Value | null): Position {
+  if (stored === null) return { after: "", done: 0 };
+  const position = isInternal(key, stored) ? parseObject(stored) : null;
+  if (position !== null) return position as Position;
+  const advice = "move or delete it, or give the migration another name";
+  throw new ClerkError("reserved", `Cannot migrate: the key ${quote(key)} is in use; ${advice}`);
 }
 
 /** A record that stays as it is needs no comparison: a concurrent update is then as good as a later one. */
@@ -123,7 +132,9 @@ export async function drop(call: Call, handle: Handle): Promise<void> {
     await commit(call, { then: entries.map(({ key }) => step.delete(key)) });
     last = cursor;
   }
-  await call.clerk.deletePrefix(handle.name + migrationsSuffix, call.limits());
+  for await (const { key, value } of call.clerk.scan({ prefix: handle.name + migrationsSuffix, ...call.limits() })) {
+    if (isInternal(key, value)) await call.clerk.delete(key, call.limits());
+  }
   // A query may have declared its index again.
   while (await takeStep(call, handle, "drop") !== 0);
 }

@@ -15,8 +15,7 @@ import {
 } from "../client/mod.ts";
 import type { InternalClerkError } from "../client/errors.ts";
 import { maxManyKeys, maxRecordEntries } from "../limits.ts";
-import { labelOf } from "../state/collections/refusals.ts";
-import { printable } from "../../raft/common/encoding/printable.ts";
+import { fieldText, labelOf } from "../state/collections/refusals.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
 const upgradeStep = "Collections need cluster version 11. Upgrade a separate cluster before its apps, and run " +
@@ -30,29 +29,31 @@ export function explained(error: unknown, handle?: Handle, id?: string): unknown
   if (refused?.code === "unindexable" && id !== undefined) return unfit(id, refused.label);
   // A call on one record is a transaction only to the store.
   const isOfRecord = id !== undefined && stepProblem !== undefined;
-  const reworded = isOfRecord ? printable(`Cannot store ${quote(id)}: ${stepProblem}`) : message;
+  const reworded = isOfRecord ? `Cannot store ${quote(id)}: ${stepProblem}` : message;
   if (code === "invalidRecord") return invalid(reworded);
   if (refused?.code !== "taken") return isOfRecord ? new ClerkError(code, reworded, { cause: error }) : error;
   const { label, holder } = refused;
   const index = handle?.unique.find((index) => labelOf(index) === label)?.name ?? label;
-  if (handle === undefined || id === undefined) return new CollectionError("taken", message, { index, holder });
-  return taken(handle, id, index, label, holder);
+  if (handle !== undefined && id !== undefined) return taken(handle, id, index, label, holder);
+  return new CollectionError("taken", message, takenDetails(index, holder));
 }
+
+/** The holder is "" if the access token may not read that record. */
+const takenDetails = (index: string, holder: string): Partial<CollectionError> =>
+  holder === "" ? { index } : { index, holder };
 
 /** Returns the error for a unique value that is in use. */
 export function taken({ records }: Handle, id: string, index: string, label: string, holder: string): Error {
-  const problem = `${quote(records + holder)} has the same ${label.replaceAll(",", " and ")}`;
-  return new CollectionError("taken", `Cannot store ${quote(id)}: ${problem}`, { index, holder });
+  const record = holder === "" ? "another record" : quote(records + holder);
+  const problem = `${record} has the same ${label.split(",").map(fieldText).join(" and ")}`;
+  return new CollectionError("taken", `Cannot store ${quote(id)}: ${problem}`, takenDetails(index, holder));
 }
 
 /** Returns the error for a record that an index cannot hold. */
 export function unfit(id: string, label: string): Error {
-  return invalid(
-    `Cannot store ${
-      quote(id)
-    }: the index on ${label} cannot hold the record; give strings, numbers, booleans or null, ` +
-      `with less than 4 KiB for an entry, and at most ${maxRecordEntries} entries`,
-  );
+  const problem = `the index on ${fieldText(label)} cannot hold the record`;
+  const limits = `less than 4 KiB for an entry, and at most ${maxRecordEntries} entries`;
+  return invalid(`Cannot store ${quote(id)}: ${problem}; give strings, numbers, booleans or null, with ${limits}`);
 }
 
 /** Returns false if a comparison has failed. */

@@ -9,7 +9,6 @@ import { ClerkError } from "../errors.ts";
 import type { StepValue, Transaction, TransactionComparison, TransactionStep } from "../options.ts";
 import type { TransactionResult } from "../../state/results.ts";
 import type { Value } from "../../values.ts";
-import { printable } from "../../../raft/common/encoding/printable.ts";
 import { quote } from "../../../raft/common/encoding/truncate.ts";
 
 /** Maximum size of a transaction's JSON, in bytes. */
@@ -191,5 +190,5 @@ class Members {
 
 function parseError(reason: string): ClerkError {
   const advice = `${reason.endsWith("?") ? "" : ";"} write it as '${transactionExample}'`;
-  return new ClerkError("invalid", `Cannot read the transaction: ${printable(reason)}${advice}`);
+  return new ClerkError("invalid", `Cannot read the transaction: ${reason}${advice}`);
 }

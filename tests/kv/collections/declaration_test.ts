@@ -52,3 +52,13 @@ test("a record that a declared index cannot hold is refused before any query", a
   await next.insertMany([{ title: new Date(0) }, { title: undefined }]);
   assertEquals(await next.count({ index: "byTitle" }), 3);
 });
+
+testBoth("migrate() and drop() leave a program's own keys beside the positions", async (users, { clerk }) => {
+  const key = `${name}@migrations/notes`;
+  await clerk.putJson(key, { mine: true });
+  await users.insert({ email: "a" });
+  await users.migrate("done", (old) => old);
+  assertEquals(await outcomeOf(users.migrate("notes", (old) => old)), "reserved");
+  await users.drop();
+  assertEquals([await clerk.count(), await clerk.getJson(key)], [1, { mine: true }]);
+});

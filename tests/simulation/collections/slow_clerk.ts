@@ -18,6 +18,7 @@ export function slowClerk(clerk: KeyCalls, random: SeededRandom, onCommit: () =>
     get(target, name) {
       const member = name === "defaultTimeoutMs" ? timeoutMs : Reflect.get(target, name);
       if (typeof member !== "function") return member;
+      if (name === "scan") return member.bind(target);
       return async (...args: unknown[]) => {
         await sleep(clerk.clock, random.between(0, random.pick(maxStallsMs)));
         if (name === "transaction") onCommit();
