@@ -1,13 +1,14 @@
 /** A refusal names only what its caller may read, and a field's name in it stays text. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import type { InternalClerkError } from "../../../kv/client/errors.ts";
-import { collection } from "../../../kv/collections/mod.ts";
+import { collection, CollectionError } from "../../../kv/collections/mod.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
 import { describeFailure } from "../../../kv/state/collections/catalog.ts";
 import { refused } from "../../../kv/state/collections/refusals.ts";
 import { Clerk, ClerkError, ShardClerk, ShardTokens, step } from "../../../kv/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { addToken } from "../../simulation/operations/administration.ts";
+import { nodeKey } from "../../support/node_key.ts";
 import { ShardedWorld } from "../../support/sharded_world.ts";
 import { slow } from "../../support/slow.ts";
 import { test } from "../collections/shop.ts";
@@ -33,7 +34,7 @@ const tokenOf = ({ prefix, read }: typeof callers[0], at: number) => (
   { name: `t${at}`, admin: false, write: true, read, prefix }
 );
 
-async function checkWrites(clerk, { id, mayRead }: typeof callers[0]): Promise<void> {
+async function checkWrites(clerk, { id, prefix, mayRead }: typeof callers[0]): Promise<void> {
   const key = `${name}/${id}`;
   const writes = [
     () => clerk.putJson(key, twin),
@@ -47,6 +48,14 @@ async function checkWrites(clerk, { id, mayRead }: typeof callers[0]): Promise<v
     assertEquals([code, refused?.holder], ["taken", mayRead ? holder : ""]);
     assertStringIncludes(message, `${mayRead ? `the record "${holder}"` : "another record"} has the same email`);
   }
+  // A token for only some records cannot use the collection.
+  if (prefix !== null && prefix.length > `${name}/`.length) return;
+  const error = await assertRejects(() => collection(clerk, name, declaration).put({ id, ...twin }), CollectionError);
+  assertEquals([error.code, error.holder, error.message.includes(holder)], [
+    "taken",
+    mayRead ? holder : undefined,
+    mayRead,
+  ]);
 }
 
 Deno.test("taken names the other record only to a token that may read it, also over HTTP", () =>
@@ -73,7 +82,7 @@ Deno.test("taken names the other record only to a token that may read it, also o
 slow.test("taken names the other record only to a token that may read it, on shards", async () => {
   // Secrets come from the real random number generator.
   using simulation = new Simulation({ seed: 1, guard: false });
-  const world = new ShardedWorld(simulation, { groups: [1], servers: 1, shardCount: 2, hashTags: true });
+  const world = new ShardedWorld(simulation, { groups: [1], servers: 1, shardCount: 2, hashTags: true, nodeKey });
   await simulation.run(async () => {
     world.startAll();
     await world.controller().join(world.groups(1));

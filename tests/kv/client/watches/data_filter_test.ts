@@ -2,7 +2,8 @@
 import { assertEquals } from "@std/assert";
 import { collection } from "../../../../kv/collections/mod.ts";
 import { eventStream } from "../../../../kv/http/mod.ts";
-import { testBoth } from "../../collections/shop.ts";
+import { requestsOf, testBoth } from "../../collections/shop.ts";
+import { numbers } from "../queue/world.ts";
 
 const prefix = "t/";
 const name = "t/{acme}/issues";
@@ -74,4 +75,32 @@ testBoth("a program's key that resembles an internal one is watched", async (_, 
   const seen: string[] = [];
   for await (const event of watch) if (seen.push(event.key) && event.key === "t/{x}end") break;
   assertEquals(seen, [...keys, ...keys, "t/{x}end"]);
+});
+
+testBoth("rangeJson and scanJson of a tenant have only its data, and skip each index at once", async (_, { clerk }) => {
+  const issues = issuesOf(clerk);
+  await issues.sync();
+  await issues.insert({ id: "a", n: 1, tags: numbers(200) });
+  await issues.migrate("none", (old) => old);
+  const newest = await clerk.rangeJson({ prefix, reverse: true, limit: 1 });
+  assertEquals(keysOf(newest.entries), [a]);
+  await clerk.putJson(last, 1);
+  assertEquals(await clerk.rangeJson({ prefix }).then(({ entries, cursor }) => [keysOf(entries), cursor]), [
+    [a, last],
+    null,
+  ]);
+  for (const pageSize of [1, 2, 1_000]) {
+    assertEquals(keysOf(await Array.fromAsync(clerk.scanJson({ prefix, pageSize }))), [a, last]);
+    assertEquals(keysOf(await Array.fromAsync(clerk.scanJson({ pageSize, reverse: true }))), [last, a]);
+  }
+  const requests = requestsOf(clerk);
+  await Array.fromAsync(clerk.scanJson({ prefix, pageSize: 1 }));
+  // The two keys of data, the two indexes, the catalog and the migration.
+  assertEquals(requests.length, 6);
+  // Plain reads, and a prefix that asks for them, still have the internal keys.
+  assertEquals((await clerk.range({ prefix })).entries.length, 205);
+  assertEquals(keysOf((await clerk.rangeJson({ prefix: `${name}@m` })).entries), [
+    `${name}@meta/catalog`,
+    `${name}@migrations/none`,
+  ]);
 });

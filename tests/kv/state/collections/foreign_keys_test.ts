@@ -1,9 +1,11 @@
 /** Invariant 9 of `kv/state/collections/mod.ts`: a collection deletes no key that is not its own. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { refused } from "../../../../kv/state/collections/refusals.ts";
-import { ClerkError } from "../../../../mod.ts";
+import { Clerk, ClerkError } from "../../../../mod.ts";
+import { Simulation } from "../../../../raft/testing/mod.ts";
+import { KvCluster } from "../../../support/simulated_cluster.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
-import { name, testBoth } from "../../collections/shop.ts";
+import { name, testBoth, usersOf } from "../../collections/shop.ts";
 import { by, declaration, Driver, listOf, oldCatalog, put, transaction, uniqueBy } from "./driver.ts";
 
 const email = uniqueBy("email");
@@ -79,4 +81,17 @@ testBoth("the first write is refused beside a foreign key, until that key is mov
   await clerk.rename(key, "{q}/by-email/ada");
   await users.insert({ email: "a" });
   assertEquals([await users.count(), await clerk.get("{q}/by-email/ada")], [1, "1"]);
+});
+
+Deno.test("collections: the first write is refused beside a foreign key before cluster version 12 too", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  const cluster = new KvCluster(simulation, { size: 1 });
+  await simulation.run(async () => {
+    await cluster.start("n1", { version: 11 });
+    const clerk = new Clerk(cluster.addresses, cluster.platform("app"));
+    const key = `${name}@i/by-email/ada`;
+    await clerk.put(key, "1");
+    await assertRejects(() => usersOf(clerk).insert({ email: "a" }), ClerkError, "move or delete them");
+    assertEquals([cluster.servers.get("n1")!.status().clusterVersion, await clerk.get(key)], [11, "1"]);
+  }, { timeoutMs: 60_000 });
 });
