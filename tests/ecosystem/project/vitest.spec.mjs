@@ -180,10 +180,17 @@ describe("adapters", () => {
       }
     });
 
-    test("one that is created for each request keeps its count", async () => {
-      const options = { limit: 5, validate: false };
-      const late = (...values) => rateLimit({ store: rateLimitStore(clerk), ...options })(...values);
-      const get = await serve(express().get("/", late, used));
+    test("one that is created for each request is refused, and keeps its count once it has a prefix", async () => {
+      const late = (options) => (...values) =>
+        rateLimit({ store: rateLimitStore(clerk, options), limit: 5, validate: false })(...values);
+      const get = await serve(
+        express()
+          .get("/unnamed", late({}), used)
+          .get("/", late({ prefix: "limits/search/" }), used)
+          .use((error, request, response, _next) => response.json(error.message)),
+      );
+      expect(await get("/unnamed")).toBe("1");
+      expect(await get("/unnamed")).toContain("would share their counts");
       expect([await get("/"), await get("/"), await get("/")]).toEqual(["1", "2", "3"]);
     });
   });

@@ -1,5 +1,5 @@
 /** The adapters over a sharded store, in virtual time. `tests/ecosystem/` runs them with the real libraries. */
-import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { keyvStore, oncePerTick, rateLimitStore, sessionStore, unstorageDriver } from "../../../kv/adapters/mod.ts";
 import { Clerk, ClerkError, KvServer } from "../../../mod.ts";
@@ -77,6 +77,22 @@ Deno.test("adapters reject wrong arguments at once", () => {
   assertThrows(() => rateLimitStore(clerk, { prefix: 1 as never }), ClerkError, "prefix");
   assertThrows(() => sessionStore(clerk, undefined as never), ClerkError, "express-session");
   assertThrows(() => oncePerTick(clerk, "a", undefined as never), ClerkError, "job");
+});
+
+Deno.test("rateLimitStore: after the first request, a limiter with another's settings needs a prefix", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const hits = async (limit: number, store = rateLimitStore(clerk)): Promise<number> => {
+    Object(store).init({ windowMs: 60_000, limit });
+    return (await store.increment("ada")).totalHits;
+  };
+  assertEquals([await hits(5), await hits(6)], [1, 1]);
+  for (const limit of [5, 6]) {
+    const store = rateLimitStore(clerk);
+    await assertRejects(() => hits(limit, store), TypeError, '{ prefix: "limits/search/" }');
+    await assertRejects(() => store.increment("ada"), TypeError, "would share their counts");
+  }
+  assertEquals(await hits(5, rateLimitStore(clerk, { prefix: "limits/search/" })), 1);
 });
 
 slow.test("rateLimitStore: taking back the requests of an earlier window gives no credit", async () => {
