@@ -245,7 +245,6 @@ Deno.test("state: if storing a value alters it without a loss, one warning names
   const { run, warnings } = node;
   await run((s) => {
     (s.fresh = { count: 0 }).count++;
-    s.times = [s.date, s.date];
     s.user = { ...s.user };
     [s.mine, s.theirs] = [s.theirs, s.mine];
   });

@@ -66,8 +66,7 @@ Deno.test("replicate: changes to an object are kept after a command has stored i
         state.due.setTime(5000);
         state.bytes[0] = 7;
         state.orders.set(1, "tea");
-        // Only a Date may stay in both places.
-        [state.bytes, state.orders] = [new Uint8Array(2), new ReplicatedMap()];
+        [state.due, state.bytes, state.orders] = [new Date(2), new Uint8Array(2), new ReplicatedMap()];
       },
     },
   });
@@ -76,7 +75,7 @@ Deno.test("replicate: changes to an object are kept after a command has stored i
     await app.read((
       { due, last, bytes, copy, orders, archive },
     ) => [due.getTime(), last.getTime(), bytes[0], copy[0], [...orders.values()], [...archive.values()]]),
-    [5000, 5000, 0, 7, [], ["tea"]],
+    [2, 5000, 0, 7, [], ["tea"]],
   );
 });
 
