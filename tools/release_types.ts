@@ -6,8 +6,7 @@
 import { join } from "node:path";
 import { rollup } from "npm:rollup@4.71.1";
 import { dts } from "npm:rollup-plugin-dts@6.5.1";
-// rollup-plugin-dts needs the compiler API, which TypeScript 7 does not have.
-import "npm:typescript@6.0.3";
+import { declarationPath, withTypeMarks } from "./declarations.ts";
 import { declareTypes } from "./npm.ts";
 import { chunkPrefix, isInJsSet, type Module } from "./release_modules.ts";
 
@@ -19,7 +18,7 @@ async function bundleTypes(modules: readonly Module[]): Promise<Map<string, stri
   const work = await Deno.realPath(await Deno.makeTempDir({ prefix: "balsa-release-" }));
   try {
     await declareTypes(work);
-    const input = Object.fromEntries(modules.map(({ name, path }) => [name, join(work, path.replace(/ts$/, "d.ts"))]));
+    const input = Object.fromEntries(modules.map(({ name, path }) => [name, join(work, declarationPath(path))]));
     const bundle = await rollup({ input, plugins: [dts()], external: /^node:/, logLevel: "silent" });
     const { output } = await bundle.generate({
       format: "es",
@@ -30,16 +29,6 @@ async function bundleTypes(modules: readonly Module[]): Promise<Map<string, stri
   } finally {
     await Deno.remove(work, { recursive: true });
   }
-}
-
-/** Marks each export that is not among `values` as a type. The bundler turns `export type { SomeClass }` into a value. */
-function withTypeMarks(declarations: string, values: readonly string[]): string {
-  const mark = (specifier: string): string => {
-    const words = specifier.trim().split(" ");
-    const isRight = words[0] === "type" || values.includes(words.at(-1) ?? "");
-    return isRight ? specifier : ` type ${specifier.trimStart()}`;
-  };
-  return declarations.replace(/(?<=^export \{)[^}]+/gm, (list) => list.split(",").map(mark).join(","));
 }
 
 /** Writes the types of one set. Each set has its own copy, so the type checker refuses a class of the other set. */

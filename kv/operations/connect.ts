@@ -57,7 +57,7 @@ const mutation = record<Mutation>((io, it) => {
 });
 
 /** An atomic write. Returns the version of the keys that it wrote. */
-interface ConnectWrite extends Omit<AtomicWrite, "enqueues"> {
+export interface ConnectWrite extends Omit<AtomicWrite, "enqueues"> {
   readonly kind: "connectWrite";
 }
 

@@ -19,7 +19,7 @@ const limit: IntegerLimits = { name: "limit", min: 1, max: maxDeletedKeys };
  * Deletes the first `limit` keys that start with a prefix. Returns the number of deleted keys, without the entries that
  * go with a record. If records make it end early, it returns `limit` plus that number, so that clients go on.
  */
-interface DeletePrefix {
+export interface DeletePrefix {
   readonly kind: "deletePrefix";
   readonly prefix: string;
   /** The maximum number of keys to delete. */

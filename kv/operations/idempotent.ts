@@ -147,7 +147,7 @@ function isFinal(outcome: Outcome, isAttempt: boolean): boolean {
 }
 
 /** Removes up to `limit` idempotency keys whose retention time has ended. Returns their number. */
-interface ExpireIdempotencyKeys {
+export interface ExpireIdempotencyKeys {
   readonly kind: "expireIdempotencyKeys";
   readonly limit: number;
 }

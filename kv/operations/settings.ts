@@ -12,7 +12,7 @@ import { type IntegerLimits, maxCounter } from "../../raft/common/encoding/field
 const bytes: IntegerLimits = { name: "bytes", min: 1, max: maxStoreBytes };
 
 /** Sets the store's quota. Returns 0. */
-interface SetQuota {
+export interface SetQuota {
   readonly kind: "setQuota";
   /** The maximum total size of all keys and values, in bytes. */
   readonly bytes: number;
@@ -37,7 +37,7 @@ export const setQuota: OperationDefinition<SetQuota> = {
  * Switches the quota from counting the data's encoded size to counting its memory use; see `kv/state/memory.ts`.
  * Returns 0.
  */
-interface CountMemory {
+export interface CountMemory {
   readonly kind: "countMemory";
 }
 
@@ -62,7 +62,7 @@ const above: IntegerLimits = { name: "above", min: 0, max: maxCounter };
  * Enables monotonic key versions: a key that is deleted and created again never repeats a version. See
  * `Store.keepVersions`. Returns 0.
  */
-interface KeepVersions {
+export interface KeepVersions {
   readonly kind: "keepVersions";
   /** The versions of new keys start above this version. */
   readonly above: number;

@@ -46,7 +46,7 @@ export const watch: QueryDefinition<WatchQuery> = {
 };
 
 /** Like a {@link WatchQuery}, but its answer marks the deletions of expired keys. */
-interface WatchWithExpiryQuery extends Omit<WatchQuery, "kind"> {
+export interface WatchWithExpiryQuery extends Omit<WatchQuery, "kind"> {
   readonly kind: "watchWithExpiry";
   readonly reportsExpiry: true;
 }
@@ -84,7 +84,7 @@ function readChanges({ history }: ReadableState, query: AnyWatchQuery): KvAnswer
 }
 
 /** Edits the set of watches of a connection, and waits for changes of any of them; see `kv/protocol.ts`. */
-interface WatchSetQuery {
+export interface WatchSetQuery {
   /** The kind of query. */
   readonly kind: "watchSet";
   /** The id of the set, chosen by the client. */
@@ -136,7 +136,7 @@ export const watchSet: QueryDefinition<WatchSetQuery> = {
 };
 
 /** Like a {@link WatchSetQuery}, but the watches that it adds are answered like a {@link WatchWithExpiryQuery}. */
-interface WatchSetWithExpiryQuery extends Omit<WatchSetQuery, "kind"> {
+export interface WatchSetWithExpiryQuery extends Omit<WatchSetQuery, "kind"> {
   readonly kind: "watchSetWithExpiry";
 }
 
