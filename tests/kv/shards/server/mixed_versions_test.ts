@@ -5,6 +5,7 @@ import { oldReceiverText } from "../../../../kv/shards/reports.ts";
 import { MembersClient } from "../../../../mod.ts";
 import { currentVersion, minWireVersion } from "../../../../raft/core/version.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
+import { shardTimeSince } from "../../../../kv/version.ts";
 import { importOldestPeer } from "../../../support/oldest_peer.ts";
 import type { ShardedWorld } from "../../../support/sharded_world.ts";
 import { slow } from "../../../support/slow.ts";
@@ -81,7 +82,9 @@ for (const upgradeAfterMs of [undefined, Infinity]) {
       world.turnOn(2);
       if (upgradeAfterMs === Infinity) {
         const { clock } = simulation;
-        await until("the report", () => world.server("g2-1")?.groupStatus().problem === problem, { clock });
+        // The group reports what the shard's data needs, which may be less than its former owner's version.
+        const report = oldReceiverText(minWireVersion, shardTimeSince);
+        await until("the report", () => world.server("g2-1")?.groupStatus().problem === report, { clock });
         await simulation.sleep(5_000);
         const reads = await Promise.allSettled(keys.map((key) => clerk.get(key, { timeoutMs: 1_000 })));
         assertEquals(reads.filter(({ status }) => status === "rejected").length, 2, "only one shard may be frozen");
