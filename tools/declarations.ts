@@ -5,7 +5,6 @@
  */
 import * as fs from "node:fs";
 import { dirname, join, relative } from "node:path";
-import { pathToFileURL } from "node:url";
 // TypeScript 7 has no compiler API. This import comes first, so that rollup-plugin-dts gets this version as its peer.
 import ts from "npm:typescript@6.0.3";
 import { rollup } from "npm:rollup@4.71.1";
@@ -33,9 +32,8 @@ export function declarationPath(path: string): string {
 }
 
 /** Writes the declarations of the entry points, and of the files that those declarations import. */
-function declareFiles(entryPoints: readonly string[], target: string): void {
+function declareFiles(program: ts.Program, entryPoints: readonly string[], target: string): void {
   const pending = new Set(entryPoints.map((path) => join(rootPath, path)));
-  const program = ts.createProgram([...pending], compilerOptions);
   for (const path of pending) {
     const linked = declarationsOf(program, path).replace(relativeImport, (_, imported: string) => {
       pending.add(join(dirname(path), `${imported}.ts`));
@@ -54,6 +52,13 @@ function declarationsOf(program: ts.Program, path: string): string {
   throw new Error(`Cannot declare the types of ${path}: ${ts.flattenDiagnosticMessageText(problem.messageText, "\n")}`);
 }
 
+/** Returns the names that a module exports at run time. */
+function valuesOf(program: ts.Program, path: string): string[] {
+  const checker = program.getTypeChecker();
+  const module = checker.getSymbolAtLocation(program.getSourceFile(path)!)!;
+  return checker.getTypeOfSymbol(module).getProperties().map(({ name }) => name);
+}
+
 /** Marks each export that is not among `values` as a type. The bundler turns `export type { SomeClass }` into a value. */
 export function withTypeMarks(declarations: string, values: readonly string[]): string {
   const mark = (specifier: string): string => {
@@ -66,9 +71,10 @@ export function withTypeMarks(declarations: string, values: readonly string[]): 
 
 /** Writes into `target` what these modules export, and what that needs. The rest would require Deno's or Node's types. */
 export async function writeDeclarations(entryPoints: readonly string[], target: string): Promise<void> {
+  const program = ts.createProgram(entryPoints.map((path) => join(rootPath, path)), compilerOptions);
   const work = await Deno.realPath(await Deno.makeTempDir({ prefix: "balsa-types-" }));
   try {
-    declareFiles(entryPoints, work);
+    declareFiles(program, entryPoints, work);
     const input = Object.fromEntries(
       entryPoints.map((path) => [path.replace(/\.ts$/, ""), join(work, declarationPath(path))]),
     );
@@ -83,7 +89,7 @@ export async function writeDeclarations(entryPoints: readonly string[], target: 
     await Deno.remove(work, { recursive: true });
   }
   for (const path of entryPoints) {
-    const values = Object.keys(await import(pathToFileURL(join(rootPath, path)).href));
+    const values = valuesOf(program, join(rootPath, path));
     const file = join(target, declarationPath(path));
     fs.writeFileSync(file, withTypeMarks(fs.readFileSync(file, "utf8"), values));
   }
