@@ -139,7 +139,7 @@ Deno.test("node key: the refusal of member add advises what works", async () => 
 });
 
 for (const [command, flags] of [["", []], ["shards", ["--groups", "1", "--nodes", "1"]]] as const) {
-  Deno.test(`node key: ${command} start creates one, and its prompt is no node`, async () => {
+  Deno.test(`node key: ${`${command} start`.trim()} creates one, and its prompt is no node`, async () => {
     await using machines = new Machines("n1");
     const port = machines.addresses[0]!.split(":")[1]!;
     const args = [

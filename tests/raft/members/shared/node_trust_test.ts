@@ -2,14 +2,15 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { type KvServer, MembersClient, NodeOptionsError, type Platform, TokensClient } from "../../../../mod.ts";
 import { ShardClerk, ShardTokens } from "../../../../kv/mod.ts";
-import { NodeClient } from "../../../../raft/members/shared/protocol.ts";
+import { NodeClient, refused } from "../../../../raft/members/shared/protocol.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { anonymousHello } from "../../../../raft/wire/hello.ts";
 import { WireListener } from "../../../../raft/wire/listener.ts";
+import { entryPlaces, withDamagedEntries } from "../../../support/entry_damage.ts";
 import { newNodeKey, nodeKey } from "../../../support/node_key.ts";
 import { reachingOnly } from "../../../support/relays.ts";
 import { ShardedWorld, type ShardedWorldOptions } from "../../../support/sharded_world.ts";
-import { KvCluster } from "../../../support/simulated_cluster.ts";
+import { dataDir, KvCluster } from "../../../support/simulated_cluster.ts";
 import { slow } from "../../../support/slow.ts";
 import { until } from "../../../support/until.ts";
 import { callsGranted, claimsOf, framesGranted, type Target } from "./stranger.ts";
@@ -132,6 +133,26 @@ slow.test("node key: a node with an empty directory demands the proof before it 
     }, madeUp);
     assertEquals(granted.filter((name) => !/backup|change|upgrade/.test(name)), []);
     await membersOf(cluster, token).add("n4", joiner.address);
+  }));
+
+slow.test("node key: a node that repairs its log gives no entries to a stranger, and gets its own from the members", () =>
+  withCluster({ nodeKey }, async (cluster, simulation) => {
+    await addToken(cluster);
+    await simulation.sleep(500);
+    for (const id of cluster.ids) cluster.kill(id);
+    const { disk } = simulation.process("n1");
+    const image = disk.image(dataDir);
+    disk.restore(dataDir, withDamagedEntries(image, [entryPlaces(image).get(3)!]));
+    const starting = cluster.start("n1");
+    await simulation.sleep(1_000);
+    const { network, clock } = cluster.platform("stranger");
+    const hello = { ...anonymousHello, ...madeUp.hello, role: "member" } as const;
+    const options = { network, clock, hello, timeoutMs: 1_000, cluster: null };
+    using asked = await NodeClient.dial(cluster.address("n1"), options) as NodeClient;
+    assertEquals(await asked.request({ kind: "report" }), refused("only a node may request this"));
+    await cluster.start("n2");
+    const { service } = await starting;
+    await cluster.until("n1 to catch up", () => service.node.hasCaughtUp);
   }));
 
 Deno.test("node key: a connection from before the first token loses its rights", () =>
