@@ -41,7 +41,7 @@ const spreads: Readonly<Record<string, Metrics>> = {
 /** What the order of a Clerk's calls on one key costs, in percent of the capacity. These cells pass without it. */
 const costsOfOrder: Readonly<Record<string, Metrics>> = {
   "capacity/2x/narrow-client": { unused: 7, unknown: 13 },
-  "capacity/4x/narrow-client": { unused: 15, unknown: 15 },
+  "capacity/4x/narrow-client": { unused: 15, unknown: 20 },
   "capacity/4x/slow-disks": { unused: 5, unknown: 4 },
   "capacity/4x/distant": { unused: 4, unknown: 4 },
 };

@@ -7,9 +7,10 @@
  *
  * @module
  */
+import type { Batch } from "./calls.ts";
 import { clientLimits } from "../contracts/options.ts";
 
-/** A batch of up to this multiple of the usual size is small. */
+/** A batch that ends once it has this multiple of the usual size is small. */
 const smallFactor = 2;
 /** A larger batch may take this multiple of a small one's latency. */
 const latencyFactor = 2;
@@ -27,9 +28,13 @@ export class EntrySize {
   }
 
   /** Records the latency of a batch of writes. */
-  answered(bytes: number, tookMs: number): void {
+  answered({ calls, writer }: Batch, tookMs: number): void {
+    // The bytes of a failed call may not have been sent.
+    let bytes = writer.length;
+    for (const { isAbandoned, begin, end } of calls) if (isAbandoned) bytes -= end - begin;
     const smallBytes = smallFactor * clientLimits.bytesPerBatch;
-    if (bytes <= smallBytes) this.#smallLatencyMs = tookMs;
+    const bytesBeforeLastCall = calls.at(-1)?.begin ?? 0;
+    if (bytesBeforeLastCall < smallBytes) this.#smallLatencyMs = tookMs;
     const targetMs = Math.max(latencyFactor * this.#smallLatencyMs, harmlessMs);
     // Only a small batch can show whether the size was to blame, or the disks have become slow.
     if (tookMs > targetMs) this.#bytes = smallBytes;

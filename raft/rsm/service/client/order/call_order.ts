@@ -14,8 +14,8 @@
  * 2. A call that has failed holds nothing back. If its outcome is "unknown", it may still take effect after later calls.
  * 3. A call waits only for earlier calls that conflict with it, so there is no cycle. The exception is flow control:
  *    while {@link thresholds}`.ranges` ranges of commands are pending, all further calls wait in one queue.
- * 4. A held call is an ordinary pending call. Its arguments are encoded, and only its timeout, its signal and a close
- *    end it. A close sends the held commands, as it would have had they not been held.
+ * 4. A held call is an ordinary pending call. Its arguments are encoded, and its timeout, its signal and a close end it.
+ *    A close sends the held commands, as it would have had they not been held.
  * 5. A call of several requests keeps one place from its start to its end. Its *steps* wait for what that place waits
  *    for, and for nothing else. Once the place is given up, they wait for nothing.
  * 6. A held call waits for one blocker at a time, and searches again when that ends. A call with an outcome leaves

@@ -76,6 +76,12 @@ export class CallTimeouts {
     call.abandon(this.#overloaded);
   }
 
+  /** Fails a call that was held for so long that it would miss its answer, and so get an unknown outcome. */
+  shedIfLate(call: Call, nowMs: number): void {
+    const flow = this.#pending.flows[call.batch.lane];
+    if (this.#isAnswering(call, nowMs) && flow.shedsHeldCall(call, nowMs)) call.fail("overloaded", overloadedMessage);
+  }
+
   /** After a server has refused a query, sets the deadline by which `count` other servers must answer it. */
   setRefusalDeadline(call: Call, fromMs: number, count = 1): void {
     call.timeoutMs = fromMs - call.startedMs + count * this.#settings.attemptTimeoutMs;

@@ -1,21 +1,30 @@
-import { assert, assertEquals } from "@std/assert";
+import { assert } from "@std/assert";
+import type { Batch } from "../../../../../../raft/rsm/service/client/calls/calls.ts";
 import { EntrySize } from "../../../../../../raft/rsm/service/client/calls/entry_size.ts";
 import { clientLimits } from "../../../../../../raft/rsm/service/client/contracts/options.ts";
 
-/** Returns the size of each batch that a key with a backlog sends, after one small write on a fast disk. */
+const callBytes = 10_000;
+
+function batchOf(count: number): Batch {
+  const calls = Array.from({ length: count }, (_, at) => ({ begin: at * callBytes }));
+  return { calls, writer: { length: count * callBytes } } as Batch;
+}
+
+/** Returns the size of each batch that a key with a backlog sends, after one write on a fast disk. */
 function sizesWith(latencyMsOf: (bytes: number) => number): number[] {
   const size = new EntrySize();
-  size.answered(10, 1);
+  size.answered(batchOf(1), 5);
   return Array.from({ length: 12 }, () => {
-    const bytes = Math.min(size.bytes, clientLimits.bytesPerEntry);
-    size.answered(bytes, latencyMsOf(bytes));
-    return bytes;
+    const count = Math.min(Math.ceil(size.bytes / callBytes), Math.floor(clientLimits.bytesPerEntry / callBytes));
+    size.answered(batchOf(count), latencyMsOf(count * callBytes));
+    return count * callBytes;
   });
 }
 
 Deno.test("entry size: a busy key fills whole log entries, also once the disks have become slow", () => {
   for (const [latencyMs, rounds] of [[5, 1], [1_000, 5]] as const) {
-    assertEquals(new Set(sizesWith(() => latencyMs).slice(rounds)), new Set([clientLimits.bytesPerEntry]));
+    const sizes = sizesWith(() => latencyMs);
+    assert(Math.min(...sizes.slice(rounds)) > clientLimits.bytesPerEntry - callBytes, sizes.join());
   }
 });
 

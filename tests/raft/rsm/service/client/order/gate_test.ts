@@ -121,14 +121,17 @@ test("a graceful close waits for held calls", async (cluster, clerk) => {
   assertEquals(await calls, [undefined, "01", undefined]);
 });
 
-test("a held call is sent until its deadline, and after that is not done", async (cluster, clerk) => {
-  cluster.script = () => ({ kind: "serveAfter", delayMs: 100 });
-  const options = { timeoutMs: 950 };
-  const read = () => clerk.getMany(["k"], options);
-  const pairs = Array.from({ length: 10 }, () => [clerk.increment("k", 1, options), read()]);
-  const increments = (await cluster.after(2_000, outcomesOf(...pairs.flat()))).filter((_, at) => at % 2 === 0);
-  assertEquals([increments, cluster.value("k")], [[1, 2, 3, 4, 5, ...Array(5).fill("timeout")], "5"]);
-});
+test(
+  "a held call is sent while it has time for a round trip, and otherwise fails unexecuted",
+  async (cluster, clerk) => {
+    cluster.script = () => ({ kind: "serveAfter", delayMs: 100 });
+    const options = { timeoutMs: 950 };
+    const read = () => clerk.getMany(["k"], options);
+    const pairs = Array.from({ length: 10 }, () => [clerk.increment("k", 1, options), read()]);
+    const increments = (await cluster.after(2_000, outcomesOf(...pairs.flat()))).filter((_, at) => at % 2 === 0);
+    assertEquals([increments, cluster.value("k")], [[1, 2, 3, 4, 5, ...Array(5).fill("overloaded")], "5"]);
+  },
+);
 
 test("deletePrefix and the writes after a transaction wait for its range", async (cluster, clerk) => {
   script(cluster, (seen) => !isWrite(seen), refuse("overloaded"));
