@@ -3,13 +3,14 @@
  *
  * @module
  */
-import { Buffer } from "node:buffer";
 import type { KeyCalls, RangeEntry } from "../../mod.ts";
 import {
   catalogSuffix,
   ClerkError,
+  decodeCursor,
   type Definition,
   describeFailure,
+  encodeCursor,
   encodeValue,
   indexesSuffix,
   parseCatalog,
@@ -19,6 +20,7 @@ import {
   ShardClerk,
   specOf,
   tagOf,
+  withStoredNumbers,
 } from "../../kv/internal.ts";
 import { printEntries, terminalLimit } from "./ranges.ts";
 import { type Flags, wideOption } from "../common/command.ts";
@@ -143,14 +145,16 @@ async function query(context: ShellContext, flags: Flags, name: string, words: r
   const isTable = output.isTerminal && !flags.isSet("json");
   const shown: RangeEntry[] = [];
   let left = flags.integer("limit", 1) ?? (isTable ? terminalLimit : Infinity);
-  // A letter comes first, so that no cursor looks like a number.
+  const reverse = flags.isSet("reverse");
+  const identity = [name, range.index, range.from, range.to, reverse];
+  // A letter comes first, so that no cursor looks like a number or a flag.
   const resumed = flags.text("cursor");
-  if (!/^c([0-9a-f]{2})*$/.test(resumed ?? "c")) {
-    throw new UsageError("Cannot use that --cursor: give one that this command has printed");
+  let cursor = resumed === null ? null : decodeCursor(identity, resumed.slice(1));
+  if (resumed !== null && cursor === null) {
+    throw new UsageError("Cannot use that --cursor: give one that this command has printed for the same query");
   }
-  let cursor = resumed === null ? null : Buffer.from(resumed.slice(1), "hex").toString();
   do {
-    const page = await ask(context, { ...range, cursor, limit: Math.min(left, 1000), reverse: flags.isSet("reverse") });
+    const page = await ask(context, { ...range, cursor, limit: Math.min(left, 1000), reverse });
     if (page?.kind !== "range") throw new CommandFailed(`Cannot query ${JSON.stringify(name)}: its index was removed`);
     const records = page.entries.map(withIdOfKey);
     if (isTable) shown.push(...records);
@@ -160,7 +164,7 @@ async function query(context: ShellContext, flags: Flags, name: string, words: r
   } while (cursor !== null && left > 0 && !output.isClosed);
   if (isTable) printEntries(context, flags, shown);
   if (cursor !== null && left === 0) {
-    output.note(`There are more records; to continue, add --cursor c${Buffer.from(cursor).toString("hex")}`);
+    output.note(`There are more records; to continue, add --cursor c${encodeCursor(identity, cursor)}`);
   }
 }
 
@@ -168,7 +172,9 @@ async function query(context: ShellContext, flags: Flags, name: string, words: r
 function withIdOfKey(entry: RangeEntry): RangeEntry {
   const id = entry.key.slice(entry.key.lastIndexOf("/") + 1);
   const record = parseObject(entry.value);
-  return record?.id === undefined || record.id === id ? entry : { ...entry, value: JSON.stringify({ ...record, id }) };
+  if (record?.id === undefined || record.id === id) return entry;
+  const value = withStoredNumbers(JSON.stringify({ ...record, id }), entry.value as string, "Cannot show the record");
+  return { ...entry, value };
 }
 
 /** Returns the range of the given values in the shortest index that begins with their fields, in any order. */

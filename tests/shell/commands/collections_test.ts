@@ -86,6 +86,7 @@ slow.test("collections lists indexes and sizes, and queries by fields in pages",
 
   const [, more] = /to continue, add (.*)/.exec(await run(clerk, "collections {u} team=red --limit 1"))!;
   assertEquals(await idsOf(clerk, `team=red ${more}`), "ada");
+  for (const other of ["team=blue", "team=red --reverse", ""]) await run(clerk, `collections {u} ${other} ${more}`, 2);
   assertStringIncludes(await run(clerk, "collections {u} email=5"), `write 'email="5"'`);
   assertStringIncludes(await run(clerk, "collections {u} age=36", 1), "no ready index begins with age");
   for (const words of ["{u} team", "--count", "{u} --prefix a", "{u} --count --limit 1", "{u} --cursor 1"]) {
@@ -96,9 +97,9 @@ slow.test("collections lists indexes and sizes, and queries by fields in pages",
 Deno.test("collections shows the id of the key, as the library does", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
-  await clerk.put("u/4", '{"id":"99","n":1}');
-  assertEquals(await run(clerk, "collections u"), 'u/4\t{"id":"4","n":1}');
-  assertStringIncludes(await run(clerk, "collections u", 0, true), '{"id":"4","n":1}');
+  await clerk.put("u/4", '{"id":"99","n":9007199254740993}');
+  assertEquals(await run(clerk, "collections u"), 'u/4\t{"id":"4","n":9007199254740993}');
+  assertStringIncludes(await run(clerk, "collections u", 0, true), '{"id":"4","n":9007199254740993}');
 });
 
 Deno.test("an export omits every entry, and no other key", () => {
