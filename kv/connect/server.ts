@@ -11,6 +11,7 @@ import { once } from "node:events";
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import type { ServerHttp2Session, ServerHttp2Stream } from "node:http2";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
+import { setImmediate } from "node:timers";
 import { serve } from "./exchange.ts";
 import type { ConnectHandler, RequestOrigin } from "./http.ts";
 import { Retirement } from "./retirement.ts";
@@ -100,6 +101,7 @@ export class ConnectServer {
   }
 
   #serveHttp2(session: ServerHttp2Session): void {
+    deferEndOf(session);
     session.setLocalWindowSize(windowBytes);
     this.#sessions.add(session);
     session.once("close", () => this.#sessions.delete(session));
@@ -141,4 +143,14 @@ export class ConnectServer {
 
 function originOf({ remoteAddress, remotePort }: Socket): RequestOrigin {
   return { remoteAddr: { hostname: remoteAddress, port: remotePort } };
+}
+
+/**
+ * When a client says GOAWAY, as `kv.close()` does, Deno closes and destroys the session from a callback of nghttp2, which
+ * then goes on using it and aborts the process. So both wait until nghttp2 has returned.
+ */
+function deferEndOf(session: ServerHttp2Session): void {
+  const { close, destroy } = session;
+  session.close = (...values) => void setImmediate(() => close.apply(session, values));
+  session.destroy = (...values) => void setImmediate(() => destroy.apply(session, values));
 }

@@ -98,6 +98,21 @@ slow.test("KV Connect: a write is executed once beside watches that the program 
   await assertWritesOnce(table, "globalThis.readers = open(); await Promise.all(readers.map((one) => one.read()));");
 });
 
+slow.test("KV Connect: the server outlives programs that close their databases", async () => {
+  await using stack = new AsyncDisposableStack();
+  const table = new LocalTable();
+  const program = `
+    await Promise.all(Array.from({ length: 16 }, async () => {
+      for (let round = 0; round < 4; round++) {
+        using kv = await Deno.openKv("${await listen(stack, connectHandler(table))}");
+        await kv.set(["a"], 1);
+      }
+    }));`;
+  const command = [Deno.execPath(), "eval", "--no-config", "--unstable-kv", program];
+  const app = stack.use(new Subprocess(command, { env: { ...environment, NO_PROXY: "127.0.0.1" } }));
+  assertEquals([await app.exit(), table.sequence], [0, 64], app.printed);
+});
+
 Deno.test("KV Connect: the watches of a retired connection pause until its calls have ended", async () => {
   let goAways = 0;
   const retirement = new Retirement(() => goAways++);
