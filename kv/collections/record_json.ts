@@ -10,7 +10,16 @@ import { cannotStore, invalid, storeAttempt } from "./errors.ts";
 import type { Handle } from "./handle.ts";
 import { classOf, findInstance, isEqual, isSame, type Members, plain } from "./json_values.ts";
 import { unfit } from "./requests.ts";
-import { type Checking, describeIssues, isIdUndeclared, run, type Schema, typed, validate } from "./schema.ts";
+import {
+  type Checking,
+  describeIssues,
+  idToValidate,
+  run,
+  type Schema,
+  typed,
+  validate,
+  validateRecord,
+} from "./schema.ts";
 import { withUnconverted, withUnknown } from "./stored_fields.ts";
 import { serialize } from "../client/json.ts";
 import { withStoredNumbers } from "../client/stored_numbers.ts";
@@ -120,9 +129,7 @@ function* checkedJson(
   old: { given: Members; output: Members | null },
 ): Checking<string> {
   const { handle: { schema }, id } = target;
-  let verdict = yield* validate(schema, id, given);
-  const checkedId = verdict.issues && (yield* isIdUndeclared(schema, id, given, verdict.issues)) ? null : id;
-  if (checkedId === null) verdict = yield* validate(schema, null, given);
+  const { verdict, checkedId } = yield* validateRecord(schema, id, given);
   const { issues } = verdict;
   if (issues) throw cannotStore(describeIssues(issues), { issues });
 
@@ -160,7 +167,7 @@ function* instabilityOf(schema: Schema, id: string | null, json: string, output:
 /** Returns what the schema makes of a stored record, or null if it rejects it. */
 function* outputFor(schema: Schema, id: string, fields: Members): Checking<Members | null> {
   try {
-    let verdict = yield* validate(schema, id, fields);
+    let verdict = yield* validate(schema, idToValidate(schema, id), fields);
     if (verdict.issues) verdict = yield* validate(schema, null, fields);
     return verdict.issues ? null : withoutId(verdict.value);
   } catch {

@@ -181,3 +181,39 @@ Deno.test("schemas: the work for unknown fields grows as their array does", () =
     assert(conversionsFor(200, unknownOf) < 5 * conversionsFor(50, unknownOf));
   }
 });
+
+Deno.test("schemas: a strict one is not asked about the id again if its JSON Schema excludes one", () => {
+  const closed = { properties: { n: {} }, additionalProperties: false };
+  const strict = strictOf({ n: () => true });
+  function idsShownWith(input): unknown[] {
+    const ids = [];
+    const validate = (value) => {
+      ids.push(value.id);
+      return strict(value);
+    };
+    const schema = { "~standard": { validate, jsonSchema: { input } } };
+    inserted(schema, { n: 1 });
+    ids.length = 0;
+    assertEquals(inserted(schema, { n: 2 }, "b"), { id: "b", n: 2 });
+    assertEquals(updated(schema, { id: "a", n: 1 }, () => ({ n: 3 })), { id: "a", n: 3 });
+    assertRefused(() => inserted(schema, { m: 1 }), "record: m: m must be removed");
+    return ids.filter(Boolean);
+  }
+  for (const described of [closed, { oneOf: [closed, { anyOf: [closed] }] }]) {
+    assertEquals(idsShownWith(() => described), []);
+  }
+  const undecided = [
+    () => ({ anyOf: [closed, { ...closed, properties: { id: {} } }] }),
+    () => ({ oneOf: [closed, { properties: {} }] }),
+    () => ({ ...closed, patternProperties: { "^i": {} } }),
+    () => ({ $ref: "#/$defs/a" }),
+    () => assert(false, "cannot be represented"),
+  ];
+  for (const input of undecided) assertEquals(idsShownWith(input).slice(0, 2), ["b", "a"]);
+
+  // A JSON Schema does not show that a first step takes the id away.
+  const validate = ({ id, ...rest }) => id === "x" ? rejection("id") : strict(rest);
+  const preprocessed = { "~standard": { validate, jsonSchema: { input: () => closed } } };
+  inserted(preprocessed, { n: 1 });
+  assertRefused(() => inserted(preprocessed, { n: 1 }, "x"), "id: is wrong");
+});
