@@ -18,6 +18,13 @@ testBoth("no read creates a collection", async (users, { clerk }) => {
   assertEquals(await clerk.count(), 1);
 });
 
+test("a stale query of a collection without records needs no leader", async (users, { clerk }) => {
+  const given = new Set();
+  const ask = clerk["ask"].bind(clerk);
+  clerk["ask"] = (query, options, toResult) => given.add(options.consistency) && ask(query, options, toResult);
+  assertEquals([await users.count({ ...red, consistency: "stale" }), [...given]], [0, ["stale"]]);
+});
+
 test("a transaction's query creates no collection either, but notices its first record", async (users, world) => {
   const { clerk } = world;
   const reads = [(tx) => users.count({ ...red, tx }), async (tx) => (await users.list({ ...red, tx })).records.length];
