@@ -93,6 +93,12 @@ test("a function without a parameter is refused before it runs", async (_, { cle
   assertEquals(runs, 0);
 });
 
+test("a wrapper or mock that hides its parameter is told how to pass tx on", async (users, { clerk }) => {
+  const wrapper = (...args) => users.insert(member("a"), { tx: args[0] });
+  assertMatch((await errorOf(transact(clerk, wrapper))).message, /\(tx\) => wrapper\(tx\)/);
+  assertEquals(await transact(clerk, (tx) => wrapper(tx)), member("a"));
+});
+
 test("a job's transaction refuses a call without tx, and its handler has no context", async (users, world) => {
   await world.add("j");
   const clerk = world.clerkOn("w1");
