@@ -8,6 +8,7 @@
  */
 import type { Attempt } from "./attempt.ts";
 import { ensureIndexes, loadState } from "./builder.ts";
+import { invalid } from "./errors.ts";
 import { type Handle, type Index, indexOf } from "./handle.ts";
 import { entriesIn, type Position } from "./own_writes.ts";
 import { find, type Found, runQuery } from "./queries.ts";
@@ -17,7 +18,9 @@ import { ClerkError, type Value } from "../client/mod.ts";
 import { maxPageKeys } from "../limits.ts";
 import { findIndex } from "../state/collections/catalog.ts";
 import { specOf } from "../state/collections/index_keys.ts";
-import { labelOf } from "../state/collections/refusals.ts";
+import { labelOf, longIntegerProblem } from "../state/collections/refusals.ts";
+import { differInDigits } from "../state/indexing/long_integers.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 export function getInTx(tx: Attempt, handle: Handle, id: string): Promise<Value | null> {
   const reading = tx.read(handle.records + id);
@@ -92,8 +95,8 @@ function pageOf(rows: Row[], { limit, reverse }: Range, end: string | null): Fou
   return { entries: rows.slice(0, limit), cursor: last.at === next.at ? tiedCursorOf(last) : last.at, count: 0 };
 }
 
-/** A unique value of a record, and the store's record with that value, if any. */
-type Lookup = { readonly index: Index; readonly range: Range; readonly found: Found };
+/** A unique value of the record whose JSON is `next`, and the store's record with that value, if any. */
+type Lookup = { readonly index: Index; readonly range: Range; readonly next: string; readonly found: Found };
 
 /** Looks up the unique values that a record gains. `old` is its current JSON. */
 export async function lookUp(
@@ -109,8 +112,8 @@ export async function lookUp(
     for (const { key, isUnique } of entriesIn(index, id, next)) {
       if (!isUnique || held.has(key)) continue;
       const range = rangeAt(index, key);
-      const send = async (): Promise<Lookup> => ({ index, range, found: await find(tx.call, handle, range) });
-      lookups.push(tx.once(`@${handle.name}@${index.spec}${key}`, send));
+      const finding = tx.once(`@${handle.name}@${index.spec}${key}`, () => find(tx.call, handle, range));
+      lookups.push(finding.then((found) => ({ index, range, next, found })));
     }
   }
   return await Promise.all(lookups);
@@ -119,14 +122,19 @@ export async function lookUp(
 /** Throws if another record has one of these values. A free one needs no guard, because the store checks it again. */
 export function checkFree(tx: Attempt, handle: Handle, id: string, lookups: readonly Lookup[]): void {
   const writes = tx.writesIn(handle);
-  for (const { index, range, found: { entries: [stored] } } of lookups) {
+  for (const { index, range, next, found: { entries: [stored] } } of lookups) {
     let holder = writes.overlayOf(index).added.within(range).find((own) => own.id !== id)?.id;
     if (holder === undefined && stored !== undefined && !writes.byId.has(handle.idOf(stored.key))) {
       tx.saw(stored.key, stored);
       holder = handle.idOf(stored.key);
     }
+    if (holder === undefined || holder === id) continue;
     const label = labelOf(index);
-    if (holder !== undefined && holder !== id) throw taken(handle, id, index.name ?? label, label, holder);
+    const held = (writes.byId.get(holder)?.next ?? stored?.value) as Value;
+    if (differInDigits(index, { id, value: next }, { id: holder, value: held })) {
+      throw invalid(`Cannot store ${quote(id)}: ${longIntegerProblem(label)}`);
+    }
+    throw taken(handle, id, index.name ?? label, label, holder);
   }
 }
 

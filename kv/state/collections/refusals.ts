@@ -43,6 +43,11 @@ export const labelOf = ({ fields }: Definition): string => fields.join().slice(0
 /** Words a field or a label for a message. One that could be taken for a part of the message is quoted. */
 export const fieldText = (field: string): string => /^[\w.,[\]-]{1,100}$/.test(field) ? field : quote(field);
 
+/** Words the refusal "longInteger" for a client. */
+export const longIntegerProblem = (label: string): string =>
+  `the unique index on ${fieldText(label)} cannot tell an integer beyond 2^53 from that of another record; ` +
+  "store such integers as strings";
+
 /** The outcome of a refused command. */
 export interface Refused {
   readonly kind: "refused";

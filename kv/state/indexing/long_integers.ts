@@ -4,10 +4,11 @@
  *
  * @module
  */
-import { entriesOf } from "../collections/index_keys.ts";
+import { entriesOf, type Indexer } from "../collections/index_keys.ts";
 import type { Index } from "../collections/mod.ts";
 import { parseRecord } from "./parse.ts";
 import type { Store } from "../store.ts";
+import type { Value } from "../../values.ts";
 import { longIntegersSince } from "../../version.ts";
 
 /** Two records that have the same entry in a unique index. */
@@ -19,20 +20,27 @@ interface Collision {
   readonly holder: string;
 }
 
+type StoredRecord = { readonly id: string; readonly value: Value };
+
 /** The strings and numbers of well-formed JSON. A reviver would recurse, and replicas differ in their stacks. */
 const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[-\d][-+.\deE]*/g;
 
-/** Whether the records have no value in common once their integers are compared by all digits. */
+/** Whether the store reports a collision as one that {@link differInDigits} explains. */
 export function isRoundingCollision(store: Store, { index, records, id, holder }: Collision): boolean {
   if (!store.collections.hasVersion(longIntegersSince)) return false;
-  const own = exactKeysOf(store, index, records, id);
-  const other = exactKeysOf(store, index, records, holder);
-  return own !== null && other !== null && own.isDisjointFrom(other);
+  const read = (id: string): StoredRecord => ({ id, value: store.read(records + id).value });
+  return differInDigits(index, read(id), read(holder));
+}
+
+/** Whether two records have no unique value in common once their integers are compared by all digits. */
+export function differInDigits(index: Indexer, one: StoredRecord, other: StoredRecord): boolean {
+  const keys = exactKeysOf(index, one);
+  const otherKeys = exactKeysOf(index, other);
+  return keys !== null && otherKeys !== null && keys.isDisjointFrom(otherKeys);
 }
 
 /** Returns a record's unique keys as if its long integers were strings; null if the index could not hold those. */
-function exactKeysOf(store: Store, index: Index, records: string, id: string): Set<string> | null {
-  const { value } = store.read(records + id);
+function exactKeysOf(index: Indexer, { id, value }: StoredRecord): Set<string> | null {
   const doc = typeof value === "string" ? parseRecord(value.replace(token, quoteIfLong), [index]) : null;
   const entries = doc === null ? undefined : entriesOf([index], id, doc)[0];
   return entries === undefined ? null : new Set(entries.filter(({ isUnique }) => isUnique).map(({ key }) => key));

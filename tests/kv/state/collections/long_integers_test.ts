@@ -2,8 +2,9 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { describeFailure } from "../../../../kv/state/collections/catalog.ts";
 import { refused } from "../../../../kv/state/collections/refusals.ts";
+import { transact } from "../../../../kv/collections/mod.ts";
 import { ClerkError } from "../../../../mod.ts";
-import { errorOf, name, testBoth } from "../../collections/shop.ts";
+import { errorOf, name, outcomeOf as codeOf, test, testBoth, usersOf } from "../../collections/shop.ts";
 import { Driver, put, transaction, uniqueBy } from "./driver.ts";
 
 /** They round to the same float. */
@@ -64,4 +65,22 @@ testBoth("a long integer that collides is refused, and fits as a string", async 
   ]);
   for (const email of [one, other]) await users.insert({ email });
   assertEquals(await users.count(), 3);
+});
+
+test("a transaction's own lookup tells a long integer from a duplicate, as the store does", async (users, world) => {
+  await users.sync();
+  await world.clerk.put(`${name}/a`, `{"email":${one}}`);
+  await users.insert({ id: "b", email: 2 ** 70 });
+  await world.add("j");
+  const clerk = world.clerkOn("w1");
+  const outcomes = [];
+  world.work(async (job) => {
+    for (const options of [{}, { job }]) {
+      for (const email of [Number(other), 2 ** 70]) {
+        outcomes.push(await codeOf(transact(clerk, (tx) => usersOf(clerk).insert({ email }, { tx }), options)));
+      }
+    }
+  });
+  await world.drained();
+  assertEquals(outcomes, ["invalid", "taken", "invalid", "taken"]);
 });
