@@ -99,6 +99,24 @@ const program = `
     inserted.name;
   }`;
 
+const strictProgram = `
+  import { z } from "zod";
+  import { KvServer } from "@balsa/balsa";
+  import { collection } from "@balsa/balsa/collections";
+
+  const server = await KvServer.inMemory();
+  const open = (name, schema) => collection(server.clerk(), name, { schema });
+  const Ping = z.strictObject({ kind: z.literal("ping") });
+  const Order = z.strictObject({ kind: z.literal("order"), id: z.string().startsWith("u").optional() });
+  const shown = [];
+  const pings = open("pings", z.preprocess((record) => (record.id && shown.push(record.id), record), Ping));
+  for (const id of ["a", "b"]) await pings.put({ id, kind: "ping" });
+  const events = open("events", z.discriminatedUnion("kind", [Ping, Order]));
+  const codes = [];
+  for (const kind of ["ping", "order"]) codes.push(await events.put({ id: "x", kind }).then(() => "stored", (e) => e.code));
+  console.log(JSON.stringify({ shown, codes }));
+  await server.close({ graceMs: 0 });`;
+
 const wrongCity: Record<string, string> = {
   zod: "Invalid input: expected string, received number",
   valibot: "Invalid type: Expected string but received 5",
@@ -119,6 +137,10 @@ Deno.test("collections take the schemas of Zod and Valibot", async (test) => {
       const clerk = server.clerk();`;
     writeFiles(cwd, { "guide.mts": `${start}\n${text}await server.close({ graceMs: 0 });` });
     assertEquals((await run("guide.mts")).trim(), /\/\/ (.*)\n$/.exec(text)![1]);
+  });
+  await test.step("Zod's JSON Schema spares a strict schema the rejection of each id, but hides no rule", async () => {
+    writeFiles(cwd, { "strict.mjs": strictProgram });
+    assertEquals(JSON.parse(await run("strict.mjs")), { shown: ["a"], codes: ["stored", "invalid"] });
   });
   for (const [library, schema] of Object.entries(schemas)) {
     const file = `${library}.mts`;
