@@ -78,12 +78,12 @@ slow.test("shards: a group answers for 256 shards, whose indexes add up to more 
     assert((await clerk.range()).index > maxCounter);
   }));
 
-slow.test("shards: a read of a group follows the Clerk's earlier writes, and precedes its later ones", () =>
+slow.test("shards: a read of a group follows the Clerk's earlier writes, and precedes a later deletePrefix", () =>
   inWorld(twoGroups, async (world) => {
     const clerk = await filled(world, 1, 2);
     await clerk.deletePrefix(prefix);
     const puts = keys.map((key) => clerk.put(key, key));
-    await Promise.all([...puts, expectKeys(clerk), ...keys.map((key) => clerk.delete(key))]);
+    await Promise.all([...puts, expectKeys(clerk), clerk.deletePrefix(prefix)]);
   }));
 
 slow.test("shards: a stale read of a group omits an expired key that the log still has, and reads only its shard alone", () =>
