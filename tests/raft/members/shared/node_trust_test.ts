@@ -155,6 +155,24 @@ slow.test("node key: a node that repairs its log gives no entries to a stranger,
     await cluster.until("n1 to catch up", () => service.node.hasCaughtUp);
   }));
 
+for (const [which, key, advice] of [["no", undefined, "has no node key"], ["another", otherKey, "was not proved"]]) {
+  slow.test(`node key: a repair with ${which} key changes nothing, and says what to do`, () =>
+    withCluster({ nodeKey }, async (cluster, simulation) => {
+      await addToken(cluster);
+      await simulation.sleep(500);
+      cluster.kill("n1");
+      const { disk } = simulation.process("n1");
+      const image = disk.image(dataDir);
+      disk.restore(dataDir, withDamagedEntries(image, [entryPlaces(image).get(3)!]));
+      const damaged = disk.image(dataDir);
+      await assertRejects(() => cluster.start("n1", { nodeKey: key }), Error, advice);
+      assertEquals(disk.image(dataDir), damaged);
+      cluster.kill("n1");
+      const { service } = await cluster.start("n1", { nodeKey });
+      await cluster.until("n1 to catch up", () => service.node.hasCaughtUp);
+    }));
+}
+
 Deno.test("node key: a connection from before the first token loses its rights", () =>
   withCluster({ nodeKey }, async (cluster) => {
     const { network, clock } = cluster.platform("stranger");
