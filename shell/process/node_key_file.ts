@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { randomBytes } from "node:crypto";
 import { messageOf } from "../../raft/internal.ts";
 import { CommandFailed } from "../common/failure.ts";
 
@@ -15,7 +14,7 @@ export async function createNodeKey(path: string): Promise<boolean> {
     // A crash can leave the file empty.
     if (found !== null) await Deno.remove(path);
     using file = await Deno.open(path, { write: true, createNew: true, mode: 0o600 });
-    await file.write(new TextEncoder().encode(`${randomBytes(32).toString("hex")}\n`));
+    await file.write(new TextEncoder().encode(`${crypto.getRandomValues(new Uint8Array(32)).toHex()}\n`));
     await file.sync();
     return true;
   } catch (error) {
