@@ -11,7 +11,8 @@ import { failWith } from "../wire/rpc_server.ts";
 import { chunkReply, viewCode } from "../wire/views.ts";
 import type { ClientService, OpenedRaft } from "./open.ts";
 import type { ReplicaBackups } from "./replica_backups.ts";
-import { askCluster, type ServiceStatus, serviceStatusOf, statusCode, statusToCbor } from "./status.ts";
+import { serviceStatusOf } from "./own_status.ts";
+import { askCluster, type ServiceStatus, statusCode, statusToCbor } from "./status.ts";
 
 /** Returns the service. `current` returns the node's resources, or null until they are open. */
 export function statusService(current: () => OpenedRaft | null, backups?: ReplicaBackups): ClientService<CborValue> {

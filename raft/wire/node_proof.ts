@@ -17,13 +17,15 @@
  *
  * @module
  */
+import { nodeKeySince } from "../core/version.ts";
 import { CborError } from "../common/encoding/cbor.ts";
 import { CborReader } from "../common/encoding/cbor_reader.ts";
 import { CborWriter } from "../common/encoding/cbor_writer.ts";
 import { nodeCrypto } from "../common/platform/builtins.ts";
 import { formatAddress, isLoopback, isUnspecified, type Network, parseAddress } from "../common/ports/network.ts";
+import { type DialProof, provers } from "./dial.ts";
 import { finishFrame, startFrame } from "./frame.ts";
-import type { HelloReply, ProofOffer } from "./hello.ts";
+import type { Hello, HelloReply, ProofOffer } from "./hello.ts";
 
 /** A node key, and its holder's part in the dials that use it. */
 export interface NodeKey {
@@ -47,8 +49,34 @@ export function withNodeKey(network: Network, key: NodeKey | undefined): Network
     ...network.resolve && { resolve: network.resolve.bind(network) },
     poller: network.poller,
   };
-  if (key !== undefined) keys.set(view, key);
+  if (key === undefined) return view;
+  keys.set(view, key);
+  provers.set(view, (hello, address, ip) => dialProof(key, hello, address, ip));
   return view;
+}
+
+function dialProof(key: NodeKey, { version }: Hello, address: string, ip: string | undefined): DialProof {
+  const offer = version >= nodeKeySince ? newOffer(key, address, ip) : undefined;
+  let awaitsChallenge = true;
+  return {
+    offer,
+    answer(item, connection) {
+      const response = offer && awaitsChallenge ? responseTo(item, key, offer) : null;
+      awaitsChallenge = false;
+      if (response === null) return false;
+      if (response.isProven) connection.markKeyProven();
+      connection.send(response.frame);
+      return true;
+    },
+    // Any process can listen at the address of a stopped node, so an unproven reply is not passed on under a demand.
+    check(outcome, { hasProvenKey }, acceptsUnproven) {
+      if (outcome.kind === "unreachable") return outcome;
+      if (hasProvenKey && outcome.reply?.demandsProof) key.onDemanded?.(outcome.reply);
+      if (hasProvenKey || acceptsUnproven || !key.isDemanded()) return outcome;
+      const causes = "it has none or another one, or it does not listen on or advertise that address";
+      return { kind: "refused", reason: `${address} has not proved the node key: ${causes}` };
+    },
+  };
 }
 
 /** Returns the key that a network proves, if any. */

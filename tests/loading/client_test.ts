@@ -16,6 +16,7 @@ const foreignCode = [
   /^kv\/(?:kv_server\.ts|adapters|connect|http|server|shards)\b/,
   /^kv\/state\/(?:store|expiries|open_kv\/table|packed\/packed_map)\.ts/,
   /^raft\/(?:backup|storage|testing)\//,
+  /^raft\/(?:wire\/(?:listener|node_proof)|server\/(?:health|own_status))\.ts/,
   /^raft\/node\/(?!contracts\/)/,
   /^raft\/rsm\/(?:admin|machine|replicate|service\/server|settings)\//,
 ];

@@ -9,7 +9,7 @@
  */
 import { closeSync, openSync, readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
-import { isError } from "../errors/errors.ts";
+import { isOutOfDescriptors } from "../ports/network.ts";
 
 /**
  * Counting opens at most this many descriptors. If all of them can be opened, the number is unknown. This finds the
@@ -53,11 +53,4 @@ function probe(directory: string, enough: number): number {
   } finally {
     for (const descriptor of opened) closeSync(descriptor);
   }
-}
-
-/** Whether a call has failed because the process or the system has no free descriptor. */
-export function isOutOfDescriptors(error: unknown): boolean {
-  if (!isError(error)) return false;
-  return ("code" in error && (error.code === "EMFILE" || error.code === "ENFILE")) ||
-    /too many open files/i.test(error.message);
 }
