@@ -203,6 +203,11 @@ const storedCommands = union<StoredCommand>("group command", "kind", {
   freeze: [28, copyName],
 });
 
+/** Whether an encoded command may be a "configure", which is an array of two items under each of its codes. */
+export function mayConfigure(bytes: Uint8Array): boolean {
+  return bytes[0] === 0x82;
+}
+
 function toStored(command: Exclude<GroupCommand, ShardCommand>): StoredCommand {
   if (command.kind !== "configure") return command;
   if (command.isGradual) return { ...command, kind: "gradual" };

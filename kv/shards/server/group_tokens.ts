@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { groupCommandCodec, isForShardAt } from "../commands.ts";
+import { groupCommandCodec, mayConfigure } from "../commands.ts";
 import { serversOfStore, type ShardConfiguration } from "../config.ts";
 import type { TokenSource } from "../../../raft/rsm/service/server/stored_tokens.ts";
 
@@ -15,12 +15,13 @@ export function groupTokens(applied: () => ShardConfiguration | null, controller
       return configuration && configuration.tokens.length > 0;
     },
     partners: () => [...controllers, ...serversOfStore(applied())],
+    mayChangeTokens: mayConfigure,
     async hasTokensAfter(commands) {
       let latest = applied();
       for await (const batch of commands) {
         for (const entry of batch) {
-          const command = isForShardAt(entry, 0) ? null : groupCommandCodec.decode(entry);
-          if (command?.kind !== "configure") continue;
+          const command = groupCommandCodec.decode(entry);
+          if (command.kind !== "configure") continue;
           if (command.configuration.number > (latest?.number ?? -1)) latest = command.configuration;
         }
       }

@@ -7,7 +7,7 @@
 import { nodeKeySince } from "../../../core/version.ts";
 import type { OpenedRaft } from "../../../server/open.ts";
 import type { Refusal } from "../../../wire/reply.ts";
-import { type SessionCommand, tokenCommandsIn } from "../protocol.ts";
+import { holdsTokenCommands, type SessionCommand, tokenCommandsIn } from "../protocol.ts";
 import { TokenTable } from "../tokens.ts";
 import type { TokenSource } from "./stored_tokens.ts";
 
@@ -34,6 +34,7 @@ export interface TokenAdmission extends Disposable {
 export function ownTokens<Command>(table: () => TokenTable): TokenKeeping<Command> {
   return {
     hasTokens: () => table().size > 0,
+    mayChangeTokens: holdsTokenCommands,
     async hasTokensAfter(commands) {
       const copy = new TokenTable(table().tokens);
       for await (const batch of commands) for (const command of batch.flatMap(tokenCommandsIn)) copy.apply(command);

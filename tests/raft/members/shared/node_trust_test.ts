@@ -2,7 +2,9 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { type KvServer, MembersClient, NodeOptionsError, type Platform, TokensClient } from "../../../../mod.ts";
 import { ShardClerk, ShardTokens } from "../../../../kv/mod.ts";
+import { overrideThresholds } from "../../../../raft/common/hooks/thresholds.ts";
 import { NodeClient, refused } from "../../../../raft/members/shared/protocol.ts";
+import { RaftNode } from "../../../../raft/node/node.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { anonymousHello } from "../../../../raft/wire/hello.ts";
 import { WireListener } from "../../../../raft/wire/listener.ts";
@@ -245,6 +247,36 @@ slow.test("node key: a member without the key starts only if the tokens were rem
     await new TokensClient(cluster.addresses, { ...portsOf(cluster.platform()), token }).remove("ops");
     await simulation.sleep(500);
     for (const id of cluster.ids) await restart(cluster, id, { nodeKey: undefined });
+  }));
+
+slow.test("node key: a start finds a token in a log that stays on disk, and reads little else again", () =>
+  withCluster({ nodeKey, maxRaftState: -1, limits: { maxRetainedBytes: 2 ** 20 } }, async (cluster, simulation) => {
+    using _evicting = overrideThresholds((name, { tiny }) => name === "log.cachedBytes" ? tiny : undefined);
+    const fill = async (token?: string): Promise<void> => {
+      const clerk = cluster.client("client", { token });
+      for (let count = 0; count < 8; count++) await clerk.put("large", "x".repeat(600_000));
+      await simulation.sleep(500);
+      await cluster.stop("n1");
+    };
+    const { readEvicted } = RaftNode.prototype;
+    let reads = 0;
+    RaftNode.prototype.readEvicted = function (from) {
+      reads++;
+      return readEvicted.call(this, from);
+    };
+    try {
+      await fill();
+      const { service } = await cluster.start("n1");
+      assertEquals(reads, 0);
+      await cluster.until("n1 to catch up", () => service.node.hasCaughtUp);
+      await simulation.sleep(2_000);
+      await fill(await addToken(cluster));
+      reads = 0;
+      await assertRejects(() => cluster.start("n1", { nodeKey: undefined }), NodeOptionsError, "balsa node-key");
+      assertEquals(reads, 1);
+    } finally {
+      RaftNode.prototype.readEvicted = readEvicted;
+    }
   }));
 
 slow.test("node key: the first token, or a second member, ends the upgrade delay", async () => {
