@@ -10,7 +10,8 @@ import { CommandFailed } from "../common/failure.ts";
 export async function createNodeKey(path: string): Promise<boolean> {
   try {
     const found = await Deno.stat(path).catch(() => null);
-    if (found !== null && (found.size > 0 || !found.isFile)) return false;
+    if (found?.isFile === false) throw new Error("it is not a file");
+    if (found !== null && found.size > 0) return false;
     // A crash can leave the file empty.
     if (found !== null) await Deno.remove(path);
     using file = await Deno.open(path, { write: true, createNew: true, mode: 0o600 });
@@ -19,6 +20,8 @@ export async function createNodeKey(path: string): Promise<boolean> {
     return true;
   } catch (error) {
     if (error instanceof Deno.errors.AlreadyExists) return false;
-    throw new CommandFailed(`Cannot create the node key ${path}: ${messageOf(error)}; choose a writable directory`);
+    throw new CommandFailed(
+      `Cannot create the node key ${path}: ${messageOf(error)}; name a file in a writable directory`,
+    );
   }
 }
