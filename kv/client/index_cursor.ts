@@ -13,9 +13,8 @@ export type QueryIdentity = readonly unknown[];
 const checksumBytes = 4;
 
 export function encodeCursor(query: QueryIdentity, position: string): string {
-  const bytes = Buffer.allocUnsafe(checksumBytes + Buffer.byteLength(position));
+  const bytes = Buffer.from("\0".repeat(checksumBytes) + position);
   bytes.writeUInt32BE(crc32(Buffer.from(JSON.stringify(query) + position)));
-  bytes.write(position, checksumBytes);
   return bytes.toString("base64url");
 }
 

@@ -6,6 +6,7 @@
 import type { Clerk } from "../../../../kv/client/clerk.ts";
 import type { Watch } from "../../../../kv/client/watches/watch.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
+import { nodeKey } from "../../../support/node_key.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 
@@ -18,7 +19,7 @@ export function test(
   Deno.test(`watch set: ${name}`, async () => {
     using _thresholds = setThresholds({ "kvWatchSet.ownPolls": 0, ...thresholds });
     using simulation = new Simulation({ seed: 1, cost: { unitMs: 0.001, maxTurnUnits: 50_000 } });
-    const cluster = new KvCluster(simulation);
+    const cluster = new KvCluster(simulation, { nodeKey });
     await simulation.run(async () => {
       await cluster.startAll();
       await cluster.client().put("started", "");
