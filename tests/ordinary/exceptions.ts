@@ -30,8 +30,8 @@ const costsOfOrder: readonly Exception[] = [
   {
     cells: /^(?:pool|steady)\/stall\/(?:Shard)?Clerk\/1s$/,
     checks: /^(?:release|twin) failed$/,
-    factor: 1.35,
-    reason: "That wait counts towards a put's timeout, and a put that still has time for one round trip is sent.",
+    factor: 1.3,
+    reason: "That wait counts towards a put's timeout.",
   },
   {
     cells: /^(?:import\/longer-route|large-values\/narrow-client)\/(?:Shard)?Clerk\//,

@@ -3,24 +3,24 @@
  *
  * Where the time goes to a route or an fsync, a full entry takes no longer than a small one. On a narrow link, it would
  * hold up the calls of all other clients, because nothing overtakes a log entry. So the size grows, up to a whole entry,
- * while that at most doubles the latency of a small batch.
+ * while that at most doubles the latency of a batch of the usual size.
  *
  * @module
  */
 import type { Batch } from "./calls.ts";
 import { clientLimits } from "../contracts/options.ts";
 
-/** A batch that ends once it has this multiple of the usual size is small. */
-const smallFactor = 2;
-/** A larger batch may take this multiple of a small one's latency. */
+/** The first batch of a busy key may have this multiple of the usual size. */
+const initialFactor = 4;
+/** A large batch may take this multiple of a usual one's latency. */
 const latencyFactor = 2;
 /** It may always take this many milliseconds. */
 const harmlessMs = 100;
 
 /** The size of one client's batches for busy keys. */
 export class EntrySize {
-  #bytes = latencyFactor * smallFactor * clientLimits.bytesPerBatch;
-  #smallLatencyMs = 0;
+  #bytes = initialFactor * clientLimits.bytesPerBatch;
+  #usualLatencyMs = 0;
 
   /** A batch accepts no more calls once it has this many bytes. */
   get bytes(): number {
@@ -32,12 +32,11 @@ export class EntrySize {
     // The bytes of a failed call may not have been sent.
     let bytes = writer.length;
     for (const { isAbandoned, begin, end } of calls) if (isAbandoned) bytes -= end - begin;
-    const smallBytes = smallFactor * clientLimits.bytesPerBatch;
     const bytesBeforeLastCall = calls.at(-1)?.begin ?? 0;
-    if (bytesBeforeLastCall < smallBytes) this.#smallLatencyMs = tookMs;
-    const targetMs = Math.max(latencyFactor * this.#smallLatencyMs, harmlessMs);
-    // Only a small batch can show whether the size was to blame, or the disks have become slow.
-    if (tookMs > targetMs) this.#bytes = smallBytes;
+    if (bytesBeforeLastCall < clientLimits.bytesPerBatch) this.#usualLatencyMs = tookMs;
+    const targetMs = Math.max(latencyFactor * this.#usualLatencyMs, harmlessMs);
+    // Only a usual batch can show whether the size was to blame, or the disks have become slow.
+    if (tookMs > targetMs) this.#bytes = clientLimits.bytesPerBatch;
     else this.#bytes = Math.max(this.#bytes, bytes * targetMs / tookMs);
   }
 }

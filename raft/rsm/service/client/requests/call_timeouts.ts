@@ -46,6 +46,7 @@ export class CallTimeouts {
       return call.fail("diskFull", "the leader's disk is full, or its data directory is gone");
     }
     const { batch } = call;
+    this.#pending.flows[batch.lane].ranOutOfTime(call, nowMs);
     if (this.#isLateFromOverload(call, nowMs)) return this.shed(call, nowMs);
     if (call.search !== null) {
       // Some servers have refused this long-poll query. But the current server may have accepted the query, and may

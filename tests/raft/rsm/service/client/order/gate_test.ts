@@ -281,3 +281,16 @@ test("the requests of the HTTP API do not wait for each other", async (cluster, 
   assertEquals(await clerk.get("k"), "0");
   await cluster.after(200, put);
 });
+
+for (const [pauseMs, executed] of [[0, 4], [4_000, 5]] as const) {
+  test(`${pauseMs} ms after a timeout, ${executed} of a busy key's writes have time enough`, async (cluster, clerk) => {
+    const options = { timeoutMs: 950 };
+    cluster.script = () => ({ kind: "serveAfter", delayMs: 960 });
+    assertEquals(await cluster.after(1_000, outcomesOf(clerk.put("other", "", options))), ["unknown"]);
+    cluster.script = () => ({ kind: "serveAfter", delayMs: 100 });
+    await cluster.clock.advance(pauseMs);
+    const pair = () => [clerk.increment("k", 1, options), clerk.getMany(["k"], options)];
+    await cluster.after(2_000, outcomesOf(...Array.from({ length: 10 }, pair).flat()));
+    assertEquals(cluster.value("k"), `${executed}`);
+  });
+}
