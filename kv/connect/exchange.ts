@@ -7,7 +7,7 @@ import { Buffer } from "node:buffer";
 import { once } from "node:events";
 import type { IncomingHttpHeaders } from "node:http";
 import type { Readable, Writable } from "node:stream";
-import { type ConnectHandler, type ConnectRequest, type RequestOrigin, watchContentType } from "./http.ts";
+import type { ConnectGateway, ConnectRequest, RequestOrigin } from "./http.ts";
 import type { Retirement } from "./retirement.ts";
 
 /** A request and the way to answer it, in either version of HTTP. */
@@ -31,23 +31,21 @@ export interface Exchange {
 const cancelled = "the client has cancelled its request";
 
 /** Answers a request. Never rejects. */
-export async function serve(handle: ConnectHandler, exchange: Exchange): Promise<void> {
+export async function serve(handle: ConnectGateway, exchange: Exchange): Promise<void> {
   const { input, output, retirement } = exchange;
   let isClosed = false;
   output.once("close", () => isClosed = true);
   try {
     const responding = handle(requestOf(exchange), exchange.origin);
     retirement?.callStarted(responding);
-    const response = await responding;
+    const { status, type, body } = await responding;
     // The handler does not read the body of a request that it refuses.
     input.resume();
-    const type = response.headers.get("content-type") ?? "";
-    if (type !== watchContentType) {
-      const body = await response.bytes();
-      exchange.respond(response.status, type);
+    if (!(body instanceof ReadableStream)) {
+      exchange.respond(status, type);
       output.end(body);
-    } else if (isClosed) await response.body?.cancel();
-    else await sendFrames(response, exchange);
+    } else if (isClosed) await body.cancel();
+    else await sendFrames(body, type, exchange);
   } catch {
     // The client has gone, or has sent an invalid URL.
     output.destroy();
@@ -57,7 +55,7 @@ export async function serve(handle: ConnectHandler, exchange: Exchange): Promise
 function requestOf({ method, target, headers, input }: Exchange): ConnectRequest {
   return {
     method,
-    url: new URL(target, "http://localhost").href,
+    url: target,
     headers: { get: (name) => headers[name]?.toString() ?? null },
     bytes: () => readBody(input),
   };
@@ -74,7 +72,11 @@ function readBody(input: Readable): Promise<Uint8Array<ArrayBuffer>> {
 }
 
 /** Sends the frames of a watch with backpressure, until it ends or the client has gone. */
-async function sendFrames({ body, status }: Response, { output, respond, retirement }: Exchange): Promise<void> {
+async function sendFrames(
+  body: ReadableStream<Uint8Array>,
+  type: string,
+  { output, respond, retirement }: Exchange,
+): Promise<void> {
   const closed = new AbortController();
   const { signal } = closed;
   output.once("close", () => closed.abort(cancelled));
@@ -83,7 +85,7 @@ async function sendFrames({ body, status }: Response, { output, respond, retirem
     if (!output.write(frame)) await once(output, "drain", { signal });
   };
   // If `start` throws because the stream has just been cancelled, the pipe cancels the watch.
-  const start = (): Promise<void> => Promise.try(respond, status, watchContentType);
-  await body?.pipeTo(new WritableStream({ start, write }), { signal });
+  const start = (): Promise<void> => Promise.try(respond, 200, type);
+  await body.pipeTo(new WritableStream({ start, write }), { signal });
   output.end();
 }

@@ -13,7 +13,7 @@ import type { ServerHttp2Session, ServerHttp2Stream } from "node:http2";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import { setImmediate } from "node:timers";
 import { serve } from "./exchange.ts";
-import type { ConnectHandler, RequestOrigin } from "./http.ts";
+import type { ConnectGateway, RequestOrigin } from "./http.ts";
 import { Retirement } from "./retirement.ts";
 import { describeListenError } from "../../raft/common/ports/network.ts";
 
@@ -36,14 +36,14 @@ export class ConnectServer {
   /** The sockets that may be closed at once: they have sent nothing, or are between two requests of HTTP/1.1. */
   readonly #idle = new Set<Socket>();
   readonly #sessions = new Set<ServerHttp2Session>();
-  readonly #handle: ConnectHandler;
+  readonly #handle: ConnectGateway;
 
-  private constructor(handle: ConnectHandler) {
+  private constructor(handle: ConnectGateway) {
     this.#handle = handle;
   }
 
   /** Starts listening. Rejects with the reason if that fails. */
-  static async listen({ host, port }: { host: string; port: number }, handle: ConnectHandler): Promise<ConnectServer> {
+  static async listen({ host, port }: { host: string; port: number }, handle: ConnectGateway): Promise<ConnectServer> {
     const server = new ConnectServer(handle);
     await server.#acceptConnections();
     await once(server.#listener.listen({ host, port }), "listening").catch((cause) => {
@@ -94,8 +94,10 @@ export class ConnectServer {
         if (start === null) return void socket.destroy();
         socket.unshift(start);
         const isHttp2 = start.toString("latin1", 0, http2Preface.length) === http2Preface;
-        if (isHttp2) this.#idle.delete(socket);
-        (isHttp2 ? http2 : http1).emit("connection", socket);
+        if (!isHttp2) return void http1.emit("connection", socket);
+        this.#idle.delete(socket);
+        batchWritesOf(socket);
+        http2.emit("connection", socket);
       });
     });
   }
@@ -143,6 +145,18 @@ export class ConnectServer {
 
 function originOf({ remoteAddress, remotePort }: Socket): RequestOrigin {
   return { remoteAddr: { hostname: remoteAddress, port: remotePort } };
+}
+
+/** Deno writes each frame by itself, and a reply has several. This sends those of one turn of the event loop together. */
+function batchWritesOf(socket: Socket): void {
+  const { write } = socket;
+  socket.write = (...values: unknown[]): boolean => {
+    if (socket.writableCorked === 0) {
+      socket.cork();
+      setImmediate(() => socket.uncork());
+    }
+    return Reflect.apply(write, socket, values);
+  };
 }
 
 /**

@@ -3,7 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import { once } from "node:events";
 import { connect } from "node:http2";
 import { setTimeout } from "node:timers/promises";
-import { type ConnectHandler, connectHandler } from "../../../kv/connect/http.ts";
+import { type ConnectGateway, connectGateway } from "../../../kv/connect/http.ts";
 import { Retirement } from "../../../kv/connect/retirement.ts";
 import { ConnectServer } from "../../../kv/connect/server.ts";
 import {
@@ -25,7 +25,7 @@ import { bytesOf, LocalTable, mutation, write } from "./store.ts";
 
 const setA = atomicWrite.encode(write([mutation("set", "a", bytesOf("1"))]));
 
-async function listen(stack: AsyncDisposableStack, handle: ConnectHandler): Promise<string> {
+async function listen(stack: AsyncDisposableStack, handle: ConnectGateway): Promise<string> {
   const server = await ConnectServer.listen({ host: "127.0.0.1", port: 0 }, handle);
   stack.defer(async () => {
     const closed = server.close();
@@ -60,7 +60,7 @@ class SlowTable extends LocalTable {
 async function assertWritesOnce(table: SlowTable, watching: string): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const program = `
-    const kv = await Deno.openKv("${await listen(stack, connectHandler(table))}");
+    const kv = await Deno.openKv("${await listen(stack, connectGateway(table))}");
     const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
     const open = () => Array.from({ length: 140 }, (_, at) => kv.watch([[at]], { raw: true }).getReader());
     let [isOver, sent] = [false, 0];
@@ -104,7 +104,7 @@ slow.test("KV Connect: the server outlives programs that close their databases",
   const program = `
     await Promise.all(Array.from({ length: 16 }, async () => {
       for (let round = 0; round < 4; round++) {
-        using kv = await Deno.openKv("${await listen(stack, connectHandler(table))}");
+        using kv = await Deno.openKv("${await listen(stack, connectGateway(table))}");
         await kv.set(["a"], 1);
       }
     }));`;
@@ -132,8 +132,8 @@ Deno.test("KV Connect: the watches of a retired connection pause until its calls
 Deno.test("KV Connect: the first part of a write is not executed if the client cancels the rest", async () => {
   await using stack = new AsyncDisposableStack();
   const table = new LocalTable();
-  const handle = connectHandler(table);
-  const replies: Promise<Response>[] = [];
+  const handle = connectGateway(table);
+  const replies: ReturnType<ConnectGateway>[] = [];
   const session = connect(
     await listen(stack, (request, origin) => {
       replies.push(handle(request, origin));
@@ -157,7 +157,7 @@ Deno.test("KV Connect: the port also serves HTTP/1.1, and ends a watch whose cli
   const table = new LocalTable();
   const url = await listen(
     stack,
-    connectHandler({
+    connectGateway({
       write: (write) => table.write(write),
       read(query, signal) {
         watchSignal = signal;
