@@ -16,7 +16,7 @@ import type { Clock, Timer } from "../raft/common/ports/clock.ts";
 import { Simulation } from "../raft/testing/mod.ts";
 import { assertCode } from "./kv/assert_code.ts";
 import { inWorld } from "./kv/shards/in_world.ts";
-import { Diaries } from "./raft/rsm/replicate/jobs/diaries.ts";
+import { Diaries } from "./raft/replicate/jobs/diaries.ts";
 import { KvCluster } from "./support/simulated_cluster.ts";
 import { slow } from "./support/slow.ts";
 

@@ -17,7 +17,7 @@ async function* testsIn(folder: string): AsyncGenerator<string> {
 Deno.test("types: every test with an expected type error passes the type checker", async () => {
   const files = (await Array.fromAsync(testsIn("tests/")))
     .filter((file) => /^\s*\/\/ @ts-expect-error/m.test(Deno.readTextFileSync(new URL(file, root))));
-  assertEquals(files.includes("tests/raft/rsm/replicate/types_test.ts"), true);
+  assertEquals(files.includes("tests/raft/replicate/types_test.ts"), true);
   const args = ["check", "--quiet", ...await configFlags(), ...files];
   const { success, stderr } = await new Deno.Command(Deno.execPath(), { args, cwd: root }).output();
   assertEquals(success, true, new TextDecoder().decode(stderr));

@@ -3,15 +3,15 @@
  *
  * @module
  */
-import { ObjectMachine } from "../rsm/replicate/object_machine.ts";
-import { migrationIndex } from "../rsm/replicate/program/job_record.ts";
-import type { ObjectCommand } from "../rsm/replicate/program/object_protocol.ts";
-import { type ProgramOptions, type ReplicatedCommand, requiredVersion } from "../rsm/replicate/program/program.ts";
-import { tables } from "../rsm/replicate/program/system_area.ts";
-import type { ReplicatedArgument } from "../rsm/replicate/program/calls.ts";
-import { serveObject } from "../rsm/replicate/replicate.ts";
-import { StateError } from "../rsm/replicate/state/copy.ts";
-import { decodePlain } from "../rsm/replicate/state/codec.ts";
+import { ObjectMachine } from "../replicate/object_machine.ts";
+import { migrationIndex } from "../replicate/program/job_record.ts";
+import type { ObjectCommand } from "../replicate/program/object_protocol.ts";
+import { type ProgramOptions, type ReplicatedCommand, requiredVersion } from "../replicate/program/program.ts";
+import { tables } from "../replicate/program/system_area.ts";
+import type { ReplicatedArgument } from "../replicate/program/calls.ts";
+import { serveObject } from "../replicate/replicate.ts";
+import { StateError } from "../replicate/state/copy.ts";
+import { decodePlain } from "../replicate/state/codec.ts";
 import { timeOf } from "../rsm/service/records.ts";
 import { realPlatform } from "../server/open.ts";
 import type { SeededRandom } from "./seeded_random.ts";

@@ -24,7 +24,7 @@
  *
  * @module
  */
-import type { ReplicatedCommand } from "../rsm/replicate/program/program.ts";
+import type { ReplicatedCommand } from "../replicate/program/program.ts";
 import { isServed } from "../rsm/service/served_machine.ts";
 import { MachineRun } from "./machine_run.ts";
 import { plainNode, type StateMachineTest } from "./plain_nodes.ts";

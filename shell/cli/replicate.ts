@@ -16,7 +16,7 @@ import {
   type ReplicatedCommand,
 } from "../../mod.ts";
 import { openInput } from "./backup_pipes.ts";
-import { programIn } from "../../raft/rsm/replicate/stored_program.ts";
+import { programIn } from "../../raft/replicate/stored_program.ts";
 import { type Command, type Flags, jsonOption } from "../common/command.ts";
 import { CommandFailed, exitFailed, exitUnknown, UsageError } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";

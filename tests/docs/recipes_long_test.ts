@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { Clerk, Lock, ReplicatedMap, type ReplicateOptions } from "../../mod.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
-import { AppCluster } from "../raft/rsm/replicate/app_cluster.ts";
+import { AppCluster } from "../raft/replicate/app_cluster.ts";
 import { configFlags } from "../support/deno_config.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";

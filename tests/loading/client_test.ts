@@ -18,7 +18,8 @@ const foreignCode = [
   /^raft\/(?:backup|storage|testing)\//,
   /^raft\/(?:wire\/(?:listener|node_proof)|server\/(?:health|own_status))\.ts/,
   /^raft\/node\/(?!contracts\/)/,
-  /^raft\/rsm\/(?:admin|machine|replicate|service\/server|settings)\//,
+  /^raft\/(?:replicate|settings)\//,
+  /^raft\/rsm\/(?:admin|machine|service\/server)\//,
 ];
 
 function modulesLoadedBy(entry: string, specifiersOf = eagerImportsOf): string[] {

@@ -4,9 +4,9 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
-import { ReplicatedMap } from "../../raft/rsm/replicate/state/replicated_map.ts";
-import { PlainState } from "../../raft/rsm/replicate/state/state.ts";
-import { SystemArea } from "../../raft/rsm/replicate/program/system_area.ts";
+import { ReplicatedMap } from "../../raft/replicate/state/replicated_map.ts";
+import { PlainState } from "../../raft/replicate/state/state.ts";
+import { SystemArea } from "../../raft/replicate/program/system_area.ts";
 
 Deno.test("the state and the system area of a program keep their released digests", () => {
   const text = "é日😀";

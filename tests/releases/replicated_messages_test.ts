@@ -9,10 +9,10 @@ import { replicatedMessages as denoKv } from "../../kv/state/open_kv/replicated_
 import { replicatedMessages as store } from "../../kv/state/replicated_messages.ts";
 import { replicatedMessages as mapReduce } from "../../mapreduce/protocol/replicated_messages.ts";
 import { wireMessages as wire } from "../../raft/common/encoding/wire_messages.ts";
-import { ObjectMachine } from "../../raft/rsm/replicate/object_machine.ts";
-import { decodePlain, encodePlain } from "../../raft/rsm/replicate/state/codec.ts";
-import { ReplicatedMap } from "../../raft/rsm/replicate/state/replicated_map.ts";
-import { replicatedMessages as replicate } from "../../raft/rsm/replicate/state/replicated_messages.ts";
+import { ObjectMachine } from "../../raft/replicate/object_machine.ts";
+import { decodePlain, encodePlain } from "../../raft/replicate/state/codec.ts";
+import { ReplicatedMap } from "../../raft/replicate/state/replicated_map.ts";
+import { replicatedMessages as replicate } from "../../raft/replicate/state/replicated_messages.ts";
 import { replicatedMessages as tokens } from "../../raft/rsm/service/replicated_messages.ts";
 import pinned from "./replicated_messages.json" with { type: "json" };
 

@@ -23,7 +23,7 @@ import "../raft/common/monitoring/cached_test.ts";
 import "../raft/common/monitoring/http_test.ts";
 import "../raft/common/platform/host_names_test.ts";
 import "../raft/common/platform/lock_file_test.ts";
-import "../raft/rsm/replicate/state/plain_state_test.ts";
+import "../raft/replicate/state/plain_state_test.ts";
 import "../raft/rsm/service/tokens_test.ts";
 import "./batching.ts";
 import "./cluster.ts";

@@ -10,7 +10,7 @@ import { clusterNameOf } from "../../kv/shards/config.ts";
 import { TokensClient } from "../../raft/mod.ts";
 import { askStatus } from "../../raft/server/status.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
-import { AppCluster } from "../raft/rsm/replicate/app_cluster.ts";
+import { AppCluster } from "../raft/replicate/app_cluster.ts";
 import { ShardedWorld } from "../support/sharded_world.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";
 import { nodeKey } from "../support/node_key.ts";

@@ -2,10 +2,10 @@
 import { assertRejects } from "@std/assert";
 import { groupViewRequest } from "../../../kv/shards/protocol.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
-import { ReplicatedMap } from "../../../raft/rsm/replicate/state/replicated_map.ts";
+import { ReplicatedMap } from "../../../raft/replicate/state/replicated_map.ts";
 import { fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { AppCluster } from "../../raft/rsm/replicate/app_cluster.ts";
+import { AppCluster } from "../../raft/replicate/app_cluster.ts";
 import { ShardedWorld } from "../../support/sharded_world.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";

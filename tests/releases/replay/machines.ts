@@ -9,9 +9,9 @@ import { firstConfiguration } from "../../../kv/shards/config.ts";
 import { changeTokens, giveUp, join, leave, move, rebalance } from "../../../kv/shards/config_changes.ts";
 import { ShardGroupMachine } from "../../../kv/shards/machine/machine.ts";
 import { CoordinatorMachine } from "../../../mapreduce/coordinator/coordinator.ts";
-import { ObjectMachine } from "../../../raft/rsm/replicate/object_machine.ts";
-import { encodePlain } from "../../../raft/rsm/replicate/state/codec.ts";
-import { ReplicatedMap } from "../../../raft/rsm/replicate/state/replicated_map.ts";
+import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
+import { encodePlain } from "../../../raft/replicate/state/codec.ts";
+import { ReplicatedMap } from "../../../raft/replicate/state/replicated_map.ts";
 import { Sessions } from "../../../raft/rsm/service/server/sessions.ts";
 import { SpeculativeSessions } from "../../../raft/rsm/service/server/speculative_sessions.ts";
 

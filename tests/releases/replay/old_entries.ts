@@ -5,7 +5,7 @@
  * @module
  */
 import { decodeCbor } from "../../../raft/common/encoding/cbor.ts";
-import type { ObjectResult } from "../../../raft/rsm/replicate/program/object_protocol.ts";
+import type { ObjectResult } from "../../../raft/replicate/program/object_protocol.ts";
 
 /** What the leader contributes to an entry. */
 export interface ComputedEntry {

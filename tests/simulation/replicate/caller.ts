@@ -7,9 +7,9 @@
  *
  * @module
  */
-import type { Connected } from "../../../raft/rsm/replicate/connect.ts";
+import type { Connected } from "../../../raft/replicate/connect.ts";
 import { CallError } from "../../../raft/rsm/service/client/contracts/call_error.ts";
-import { CommandError } from "../../../raft/rsm/replicate/program/calls.ts";
+import { CommandError } from "../../../raft/replicate/program/calls.ts";
 import { NotDoneError } from "../../../raft/node/pending/errors.ts";
 import type { Consistency } from "../../../raft/rsm/machine/replicated_state_machine.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";

@@ -18,13 +18,13 @@
  * @module
  */
 import { systemAreaSince } from "../../../raft/core/version.ts";
-import { connect, type Connected, type ConnectOptions } from "../../../raft/rsm/replicate/connect.ts";
+import { connect, type Connected, type ConnectOptions } from "../../../raft/replicate/connect.ts";
 import { CallError } from "../../../raft/rsm/service/client/contracts/call_error.ts";
-import { CommandError } from "../../../raft/rsm/replicate/program/calls.ts";
-import type { EffectContext } from "../../../raft/rsm/replicate/program/program.ts";
-import { replicate } from "../../../raft/rsm/replicate/replicate.ts";
-import { ReplicatedMap } from "../../../raft/rsm/replicate/state/replicated_map.ts";
-import { StateError } from "../../../raft/rsm/replicate/state/copy.ts";
+import { CommandError } from "../../../raft/replicate/program/calls.ts";
+import type { EffectContext } from "../../../raft/replicate/program/program.ts";
+import { replicate } from "../../../raft/replicate/replicate.ts";
+import { ReplicatedMap } from "../../../raft/replicate/state/replicated_map.ts";
+import { StateError } from "../../../raft/replicate/state/copy.ts";
 import type { ServiceOptions } from "../../../raft/rsm/service/server/serving_node.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { type ServerKind, SimulatedCluster } from "../../support/simulated_cluster.ts";

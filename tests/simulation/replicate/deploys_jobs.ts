@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { EffectContext } from "../../../raft/rsm/replicate/program/program.ts";
-import type { JobInfo } from "../../../raft/rsm/replicate/jobs/listing.ts";
+import type { EffectContext } from "../../../raft/replicate/program/program.ts";
+import type { JobInfo } from "../../../raft/replicate/jobs/listing.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../checks/violation.ts";
 import { type App, type Misdeed, reportMs } from "./deploys_program.ts";

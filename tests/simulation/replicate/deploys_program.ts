@@ -13,9 +13,9 @@ import type {
   ProgramOptions,
   ReplicatedContext,
   ReplicatedEffect,
-} from "../../../raft/rsm/replicate/program/program.ts";
-import type { Replicated } from "../../../raft/rsm/replicate/replicate.ts";
-import type { ReplicatedMap } from "../../../raft/rsm/replicate/state/replicated_map.ts";
+} from "../../../raft/replicate/program/program.ts";
+import type { Replicated } from "../../../raft/replicate/replicate.ts";
+import type { ReplicatedMap } from "../../../raft/replicate/state/replicated_map.ts";
 import { withoutSources, withoutStack } from "./determinism.ts";
 
 /** The newest edition. */

@@ -7,8 +7,8 @@
  *
  * @module
  */
-import { Feed } from "../../../raft/rsm/replicate/feed/feed.ts";
-import type { FeedAnswer, FeedQuery } from "../../../raft/rsm/replicate/feed/feed_protocol.ts";
+import { Feed } from "../../../raft/replicate/feed/feed.ts";
+import type { FeedAnswer, FeedQuery } from "../../../raft/replicate/feed/feed_protocol.ts";
 import type { Counters } from "../reports/counters.ts";
 import { Violation } from "../checks/violation.ts";
 import type { KnownThresholds } from "./plan.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { replicate } from "../../../raft/rsm/replicate/replicate.ts";
+import { replicate } from "../../../raft/replicate/replicate.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../reports/counters.ts";
 import { Violation } from "../checks/violation.ts";

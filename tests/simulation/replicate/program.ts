@@ -4,9 +4,9 @@
  *
  * @module
  */
-import type { ReadonlyState } from "../../../raft/rsm/replicate/state/state_types.ts";
-import type { Replicated } from "../../../raft/rsm/replicate/replicate.ts";
-import { ReplicatedMap } from "../../../raft/rsm/replicate/state/replicated_map.ts";
+import type { ReadonlyState } from "../../../raft/replicate/state/state_types.ts";
+import type { Replicated } from "../../../raft/replicate/replicate.ts";
+import { ReplicatedMap } from "../../../raft/replicate/state/replicated_map.ts";
 import { withoutSources, withoutStack } from "./determinism.ts";
 import type { Plan } from "./plan.ts";
 

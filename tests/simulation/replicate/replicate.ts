@@ -13,7 +13,7 @@
  *
  * @module
  */
-import { connect } from "../../../raft/rsm/replicate/connect.ts";
+import { connect } from "../../../raft/replicate/connect.ts";
 import { WaitReport } from "../../../raft/rsm/service/client/channels/wait_report.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Counters } from "../reports/counters.ts";

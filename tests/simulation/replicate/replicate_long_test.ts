@@ -1,6 +1,6 @@
 /** Checks that the scenario uses every public method of nodes, clients and `follow()` iterators. */
 import { assertEquals } from "@std/assert";
-import { Follow } from "../../../raft/rsm/replicate/feed/follow.ts";
+import { Follow } from "../../../raft/replicate/feed/follow.ts";
 import { runReplicate } from "./replicate.ts";
 
 /** It writes a real file, which cannot happen in virtual time. `tests/raft/server/short_runs_test.ts` calls it. */

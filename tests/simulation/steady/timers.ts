@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { replicate } from "../../../raft/rsm/replicate/replicate.ts";
-import type { ReplicatedContext } from "../../../raft/rsm/replicate/program/program.ts";
+import { replicate } from "../../../raft/replicate/replicate.ts";
+import type { ReplicatedContext } from "../../../raft/replicate/program/program.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 import { Violation } from "../checks/violation.ts";
 import { Load } from "./load.ts";

@@ -12,7 +12,7 @@ import { ManualClock } from "../../../support/manual_clock.ts";
 import { ShardedWorld } from "../../../support/sharded_world.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
 import { slow } from "../../../support/slow.ts";
-import { AppCluster } from "../../rsm/replicate/app_cluster.ts";
+import { AppCluster } from "../../replicate/app_cluster.ts";
 
 /** A turn of more than 60 ms fails the run. */
 const cost = { unitMs: 0.001, maxTurnUnits: 60_000 };

@@ -1,7 +1,7 @@
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { withScratchWriter } from "../../../../raft/common/encoding/scratch_writer.ts";
 import { copyingCodec } from "../../../../raft/rsm/machine/copying_codec.ts";
-import { decodeOrdinary, encodeArgument } from "../../../../raft/rsm/replicate/state/codec.ts";
+import { decodeOrdinary, encodeArgument } from "../../../../raft/replicate/state/codec.ts";
 
 const idleWriter = () => withScratchWriter((writer) => writer);
 

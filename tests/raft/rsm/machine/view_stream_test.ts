@@ -10,7 +10,7 @@ import { StateMachineDriver } from "../../../../raft/rsm/machine/state_machine_d
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
 import { slow } from "../../../support/slow.ts";
-import { AppCluster } from "../replicate/app_cluster.ts";
+import { AppCluster } from "../../replicate/app_cluster.ts";
 
 const keyCount = 120;
 const valueBytes = 16_000;

@@ -9,7 +9,7 @@ import { inWorld, numberOf } from "../../../../../kv/shards/in_world.ts";
 import { cut, reachingOnly, relayedBy, tunnelled } from "../../../../../support/relays.ts";
 import { KvCluster } from "../../../../../support/simulated_cluster.ts";
 import { slow } from "../../../../../support/slow.ts";
-import { AppCluster } from "../../../replicate/app_cluster.ts";
+import { AppCluster } from "../../../../replicate/app_cluster.ts";
 
 interface World {
   simulation: Simulation;
