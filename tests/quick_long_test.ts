@@ -16,8 +16,8 @@ Deno.test("a fresh clone runs its tests by the usual commands", async (t) => {
 
   const commands = {
     "deno test -A --filter arguments:": /^ok \| [1-9]\d* passed.* \d{4} filtered out/m,
-    "deno test -A --no-check tests/raft/common/collections": /^ok \| [1-9]\d{0,2} passed/m,
-    "npm test -- tests/raft/common/collections": /^ok \| [1-9]\d{0,2} passed/m,
+    "deno test -A --no-check tests/raft/common/containers": /^ok \| [1-9]\d{0,2} passed/m,
+    "npm test -- tests/raft/common/containers": /^ok \| [1-9]\d{0,2} passed/m,
   };
   for (const [line, summary] of Object.entries(commands)) {
     await t.step(line, async () => {

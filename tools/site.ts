@@ -13,7 +13,7 @@ import { readPage } from "./pages.ts";
 import { run } from "./run.ts";
 import { apiReference } from "./site_api.ts";
 import { escape, sourceListing } from "./site_code.ts";
-import { frame } from "./site_layout.ts";
+import { frame } from "./site_frame.ts";
 import { type Content, renderMarkdown } from "./site_markdown.ts";
 import { indexScript, passagesOf } from "./site_search.ts";
 import { rootPath, scriptFor } from "./targets.ts";

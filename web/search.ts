@@ -52,7 +52,7 @@ function linkTo({ id, page, heading, text, terms }: SearchResult, root: string):
   return html("a", { href: root + id }, ...title, html("span", {}, ...excerptOf(text, terms)));
 }
 
-/** Makes the form that `tools/site_layout.ts` writes work. "/" focuses it, and the arrow keys select a result. */
+/** Makes the form that `tools/site_frame.ts` writes work. "/" focuses it, and the arrow keys select a result. */
 export function enableSearch(form: HTMLFormElement): void {
   const root = form.dataset.root ?? "";
   const input = document.createElement("input");

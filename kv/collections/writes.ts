@@ -14,7 +14,7 @@ import { commit, explained } from "./requests.ts";
 import { endTurn, takeTurn } from "./turns.ts";
 import { checkFree, lookUp, uniqueIndexesOf } from "./tx_reads.ts";
 import type { KeyCalls, ReadResult, Value } from "../client/mod.ts";
-import { randomName } from "../client/queue/layout.ts";
+import { randomName } from "../client/queue/keys.ts";
 import { nameProblem, parseObject } from "../state/collections/index_keys.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 

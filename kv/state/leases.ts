@@ -15,7 +15,7 @@
 import { maxDeletedKeys, maxLeases } from "../limits.ts";
 import { Deadlines, sortable } from "./deadlines.ts";
 import { type ClusterSettings, fitsAllowance, indexMemory, leaseMemory } from "./memory.ts";
-import { OrderedMap, type OrderedMapView } from "../../raft/common/collections/ordered_map.ts";
+import { OrderedMap, type OrderedMapView } from "../../raft/common/containers/ordered_map.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 import { countWork } from "../../raft/common/hooks/work.ts";
 

@@ -31,7 +31,7 @@ import { Deadlines, sortable } from "./deadlines.ts";
 import { type ClusterSettings, fitsAllowance, lockMemory, waiterMemory } from "./memory.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
 import type { NumericOutcome } from "./store.ts";
-import { OrderedMap } from "../../raft/common/collections/ordered_map.ts";
+import { OrderedMap } from "../../raft/common/containers/ordered_map.ts";
 import { countWork } from "../../raft/common/hooks/work.ts";
 
 /** The `leaseMs` that marks a waiter or holder as a turn. No client can request so short a lease. */

@@ -5,8 +5,8 @@
  * @module
  */
 import process from "node:process";
-import { requestKindOf } from "../common/platform/permissions.ts";
-import { didYouMean } from "../common/encoding/spelling.ts";
+import { requestKindOf } from "./permissions.ts";
+import { didYouMean } from "./spelling.ts";
 import { dashed, Flags } from "./flags.ts";
 import { optionalFlags } from "./optional_settings.ts";
 import { readNodeSettings, settingNames, switchNames } from "./server_settings.ts";

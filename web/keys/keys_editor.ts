@@ -26,7 +26,7 @@ function textOf({ value }: Stored): string {
   return digits.join(" ") + (value.length > shownBytes ? " …" : "");
 }
 
-/** Whether a key is one of the several that make up a job (`kv/client/queue/layout.ts`). They must change together. */
+/** Whether a key is one of the several that make up a job (`kv/client/queue/keys.ts`). They must change together. */
 function isOfJob(key: string, { value }: Stored): boolean {
   return /\/@(?:jobs|queued|running|failed)\//.test(key) && typeof value === "string" &&
     /^(?:\{"at":"(?:ready|later)\/\d{16}"|\d{6},\d)/.test(value);

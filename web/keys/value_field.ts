@@ -5,7 +5,7 @@
  * @module
  */
 import { byId } from "../common/elements.ts";
-import { compactJson, formatJson, isJsonDocument } from "./json_layout.ts";
+import { compactJson, formatJson, isJsonDocument } from "./json_format.ts";
 
 /** The text area, with its switch for formatting. */
 export class ValueField {

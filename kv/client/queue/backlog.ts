@@ -7,7 +7,7 @@
  * @module
  */
 import { backgroundRead, pause, type WorkerContext } from "./context.ts";
-import type { Marker } from "./layout.ts";
+import type { Marker } from "./keys.ts";
 import type { Peers } from "./peers.ts";
 import { maxPageKeys } from "../../limits.ts";
 import type { Timer } from "../../../raft/common/ports/clock.ts";

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { placeOf } from "./layout.ts";
+import { placeOf } from "./keys.ts";
 import type { Clock } from "../../../raft/common/ports/clock.ts";
 
 /** If the clock is set back by more microseconds than this, delays count from its new time. */

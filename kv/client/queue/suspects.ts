@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { decodeTries, type Marker, untried } from "./layout.ts";
+import { decodeTries, type Marker, untried } from "./keys.ts";
 import type { Clock } from "../../../raft/common/ports/clock.ts";
 
 /** `maxAttempts` is the option `attempts` of the job's worker. */

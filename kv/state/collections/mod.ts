@@ -39,7 +39,7 @@ import { CatalogSlot } from "./parsed_catalogs.ts";
 import { Work } from "./work.ts";
 import { endOfPrefix, type Value } from "../../values.ts";
 import { collectionsSince, foreignKeysSince } from "../../version.ts";
-import type { OrderedMapView } from "../../../raft/common/collections/ordered_map.ts";
+import type { OrderedMapView } from "../../../raft/common/containers/ordered_map.ts";
 
 /** An index, prepared for use. */
 export interface Index extends Indexer {

@@ -6,7 +6,7 @@
  */
 import { endsWithId } from "./index_keys.ts";
 import { endOfPrefix } from "../../values.ts";
-import type { OrderedMapView } from "../../../raft/common/collections/ordered_map.ts";
+import type { OrderedMapView } from "../../../raft/common/containers/ordered_map.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 
 const thresholds = defineThresholds("kvNestedCounts", {

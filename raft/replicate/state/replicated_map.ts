@@ -13,7 +13,7 @@
  * @module
  */
 import { inspect } from "node:util";
-import { OrderedMap } from "../../common/collections/ordered_map.ts";
+import { OrderedMap } from "../../common/containers/ordered_map.ts";
 import { finishMix, mixText } from "../../common/encoding/checksums.ts";
 import { describeNumber } from "../../common/encoding/fields.ts";
 import { closeCopy, lateChange } from "./closed_copies.ts";

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { OrderedMap, type OrderedMapView } from "../../common/collections/ordered_map.ts";
+import { OrderedMap, type OrderedMapView } from "../../common/containers/ordered_map.ts";
 import { finishMix, mixText, mixWord } from "../../common/encoding/checksums.ts";
 
 /** Approximate memory of a record besides its key and value, in bytes. */

@@ -11,7 +11,7 @@ import { counted } from "../../common/render.ts";
 import { Interrupted, type ShellCommand, type ShellContext } from "../../common/session.ts";
 import { clearProgress, showProgress } from "../../common/progress.ts";
 import { textBytes } from "./bytes.ts";
-import type { ReadOptions } from "./layout.ts";
+import type { ReadOptions } from "./dialect.ts";
 import { Reading } from "./reading.ts";
 import { Repeats } from "./repeats.ts";
 import { Writes } from "./writes.ts";

@@ -1,6 +1,6 @@
 /**
  * Turns the text of a file into entries. The first lines choose the reader: `json.ts`, `scan_output.ts`, or `table.ts`
- * with a layout from `layout.ts`.
+ * with a dialect from `dialect.ts`.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { portable } from "./collections.ts";
 import { checkLimits, type ImportedEntry, type ImportReader, isComment, lineError, type OnEntry } from "./entries.ts";
 import { refuseEnvFile } from "./env.ts";
 import { JsonReader } from "./json.ts";
-import { findLayout, type ReadOptions } from "./layout.ts";
+import { findDialect, type ReadOptions } from "./dialect.ts";
 import { ImportLimits } from "./limits.ts";
 import type { Repeats } from "./repeats.ts";
 import { isFilled, isSkipped } from "./rows.ts";
@@ -108,17 +108,17 @@ function readerFor(head: readonly string[], options: ReadOptions, onEntry: OnEnt
       }
       refuseEnvFile(head, path);
     }
-    const layout = findLayout(head, options, isSorted);
-    const isPlain = layout.separator === "\t" && layout.names === null && layout.value === 1 && !layout.isPadded;
+    const dialect = findDialect(head, options, isSorted);
+    const isPlain = dialect.separator === "\t" && dialect.names === null && dialect.value === 1 && !dialect.isPadded;
     // Capitals sort first, so a header such as "Name<TAB>Value" above further rows is in order anyway.
-    const hasCaptions = layout.names !== null && head.length > 1 &&
+    const hasCaptions = dialect.names !== null && head.length > 1 &&
       /^"?\p{Lu}[\p{L} ]*"?\t"?\p{Lu}/u.test(head[0] ?? "");
-    if (isSorted && !hasCaptions && !(isPlain && layout.linesBefore === 0)) {
-      const part = layout.names === null ? "padding or another separator" : "a header";
+    if (isSorted && !hasCaptions && !(isPlain && dialect.linesBefore === 0)) {
+      const part = dialect.names === null ? "padding or another separator" : "a header";
       throw lineError(1, `it may be data, or begin a table with ${part}; for a table, give --format csv`);
     }
-    const rows = isPlain && mayBeScan ? scanSplitter(head.slice(layout.linesBefore), isSorted) : null;
-    return new TableReader(layout, options, rows, onEntry);
+    const rows = isPlain && mayBeScan ? scanSplitter(head.slice(dialect.linesBefore), isSorted) : null;
+    return new TableReader(dialect, options, rows, onEntry);
   } catch (error) {
     if (isSorted && error instanceof CommandFailed) error.message += ". For the output of scan, give --format scan";
     throw error;

@@ -1,5 +1,5 @@
 /**
- * Reads the rows of a table whose layout is known.
+ * Reads the rows of a table whose dialect is known.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import { quote } from "../../../raft/internal.ts";
 import { counted } from "../../common/render.ts";
 import { type ImportedKey, type ImportReader, isComment, lineError, type OnEntry, withTtl } from "./entries.ts";
 import { nameOf } from "./headers.ts";
-import { keeps, type Layout, type ReadOptions } from "./layout.ts";
+import { type Dialect, keeps, type ReadOptions } from "./dialect.ts";
 import { isFilled, RowSplitter, type Splitter } from "./rows.ts";
 import { Totals } from "./totals.ts";
 
@@ -15,7 +15,7 @@ import { Totals } from "./totals.ts";
 export class TableReader implements ImportReader {
   readonly form: string;
   readonly remarks: readonly string[];
-  readonly #layout: Layout;
+  readonly #dialect: Dialect;
   readonly #options: ReadOptions;
   readonly #onEntry: OnEntry;
   readonly #rows: Splitter;
@@ -25,17 +25,17 @@ export class TableReader implements ImportReader {
   /** A row that may be the total, unless another follows. */
   #held: [entry: ImportedKey, line: number] | null = null;
 
-  constructor(layout: Layout, options: ReadOptions, rows: Splitter | null, onEntry: OnEntry) {
-    this.form = layout.separator === "\t" ? "TSV" : "CSV";
-    this.remarks = layout.remarks;
-    this.#layout = layout;
+  constructor(dialect: Dialect, options: ReadOptions, rows: Splitter | null, onEntry: OnEntry) {
+    this.form = dialect.separator === "\t" ? "TSV" : "CSV";
+    this.remarks = dialect.remarks;
+    this.#dialect = dialect;
     this.#options = options;
     this.#onEntry = onEntry;
-    this.#rows = rows ?? new RowSplitter(layout.separator, layout.isPadded);
+    this.#rows = rows ?? new RowSplitter(dialect.separator, dialect.isPadded);
   }
 
   read(text: string, line: number): void {
-    const { linesBefore, separator, names } = this.#layout;
+    const { linesBefore, separator, names } = this.#dialect;
     if (!this.#rows.isInCell) {
       this.#line = line;
       // Only a header shows that a comment with a separator is above the data.
@@ -55,7 +55,7 @@ export class TableReader implements ImportReader {
   }
 
   #readRow(cells: readonly string[], line: number): void {
-    const { names, key: keyAt, value: valueAt, width, maxCells } = this.#layout;
+    const { names, key: keyAt, value: valueAt, width, maxCells } = this.#dialect;
     const key = cells[keyAt];
     const value = cells[valueAt];
     if (key === undefined || value === undefined) {
@@ -89,7 +89,7 @@ export class TableReader implements ImportReader {
 
   /** Who aligns two columns with tabs types a different number of them in each row. */
   #aligned(cells: readonly string[]): readonly string[] {
-    const { names, key, value, width } = this.#layout;
+    const { names, key, value, width } = this.#dialect;
     if (cells.length === 2 && key + value === 1) return cells;
     const filled = cells.filter(isFilled);
     const hasTwoColumns = names === null ? width !== Infinity : names.filter(isFilled).length === 2;

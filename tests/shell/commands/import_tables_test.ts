@@ -1,7 +1,7 @@
 /** Tables as people, spreadsheets and `scan` write them: what they mean, and which are refused as ambiguous. */
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import type { ImportedKey } from "../../../shell/commands/import/entries.ts";
-import type { ReadOptions } from "../../../shell/commands/import/layout.ts";
+import type { ReadOptions } from "../../../shell/commands/import/dialect.ts";
 import { Reading } from "../../../shell/commands/import/reading.ts";
 import { Repeats } from "../../../shell/commands/import/repeats.ts";
 import { CommandFailed } from "../../../shell/common/failure.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import type { Clerk } from "../../../kv/mod.ts";
-import { OrderedMap } from "../../../raft/common/collections/ordered_map.ts";
+import { OrderedMap } from "../../../raft/common/containers/ordered_map.ts";
 import { Violation } from "../checks/violation.ts";
 import type { SteadyCase, SteadyWorld } from "./world.ts";
 

@@ -1,4 +1,4 @@
-/** The invariants of a table whose entries are in slabs. `tests/releases/table_layout_long_test.ts` tests its results. */
+/** The invariants of a table whose entries are in slabs. `tests/releases/packed_table_long_test.ts` tests its results. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Buffer } from "node:buffer";
 import { CorruptStateError, WrongContentsError } from "../../../../kv/state/corruption.ts";

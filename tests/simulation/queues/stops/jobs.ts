@@ -4,7 +4,7 @@
  * @module
  */
 import { ClerkError, type RunningJob, step, type TransactionStep } from "../../../../kv/mod.ts";
-import { decodeTries, QueueKeys } from "../../../../kv/client/queue/layout.ts";
+import { decodeTries, QueueKeys } from "../../../../kv/client/queue/keys.ts";
 import { sleep } from "../../../../raft/common/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../../../raft/testing/mod.ts";
 import { Violation } from "../../checks/violation.ts";

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { Linked } from "../../../../common/collections/linked_list.ts";
+import type { Linked } from "../../../../common/containers/linked_list.ts";
 import { CborError } from "../../../../common/encoding/cbor_value.ts";
 import { CborWriter } from "../../../../common/encoding/cbor_writer.ts";
 import type { Shape } from "../../../../common/encoding/shape.ts";

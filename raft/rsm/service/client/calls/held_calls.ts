@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { LinkedList } from "../../../../common/collections/linked_list.ts";
+import { LinkedList } from "../../../../common/containers/linked_list.ts";
 import { Batch, type BatchKind, type Call } from "./calls.ts";
 
 /** The held calls of one client. They are encoded into batches that are never sent. */

@@ -24,7 +24,7 @@
  *
  * @module
  */
-import { type Linked, LinkedList } from "../../../../common/collections/linked_list.ts";
+import { type Linked, LinkedList } from "../../../../common/containers/linked_list.ts";
 import { defineThresholds } from "../../../../common/hooks/thresholds.ts";
 import { type Claim, type Claimant, ClaimTable, passesNone } from "./claims.ts";
 

@@ -1,6 +1,6 @@
 /** The key browser's formatting of JSON. */
 import { assertEquals } from "@std/assert";
-import { compactJson, formatJson } from "../../web/keys/json_layout.ts";
+import { compactJson, formatJson } from "../../web/keys/json_format.ts";
 
 Deno.test("JSON is laid out as by JSON.stringify", () => {
   const value = { 'a "b", {c}: \\': [1, -2.5e-7, [], {}, [null, { d: " [] " }]], e: true };

@@ -1,9 +1,9 @@
 import { assert, assertEquals } from "@std/assert";
-import { OrderedMap, type OrderedMapView } from "../../../../raft/common/collections/ordered_map.ts";
+import { OrderedMap, type OrderedMapView } from "../../../../raft/common/containers/ordered_map.ts";
 import { seededRandom } from "../../../support/seeded_random.ts";
 import { scaled } from "../../../support/scaled.ts";
 import { slow } from "../../../support/slow.ts";
-import { arrayLeaf } from "../../../../raft/common/collections/leaf.ts";
+import { arrayLeaf } from "../../../../raft/common/containers/leaf.ts";
 
 function sortedPairs(model: Map<string, number>): [string, number][] {
   return [...model].sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));

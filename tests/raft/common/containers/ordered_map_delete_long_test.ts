@@ -1,5 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
-import { OrderedMap, type OrderedMapView } from "../../../../raft/common/collections/ordered_map.ts";
+import { OrderedMap, type OrderedMapView } from "../../../../raft/common/containers/ordered_map.ts";
 import { seededRandom } from "../../../support/seeded_random.ts";
 
 function assertSame(view: OrderedMapView<number>, model: ReadonlyMap<string, number>, message: string): void {

@@ -1,5 +1,5 @@
 /**
- * Finds the layout of a table from its first lines. A header chooses the separator and the columns. Without one, the
+ * Finds the dialect of a table from its first lines. A header chooses the separator and the columns. Without one, the
  * table must have two columns, and only one separator may give it those. What could be read in two ways is refused,
  * with the flag that settles it.
  *
@@ -32,7 +32,7 @@ export function keeps({ choices }: ReadOptions, part: keyof typeof choices, line
 }
 
 /** How to read the rows of a table. Columns count from 0. */
-export interface Layout {
+export interface Dialect {
   readonly separator: string;
   /** The number of lines above the first row of data. */
   readonly linesBefore: number;
@@ -51,8 +51,8 @@ export interface Layout {
 
 const usualSeparators = ["\t", ",", ";", "|"];
 
-/** Returns the layout of the table that begins with `head`, which `isSorted` if it has the order of `scan`. */
-export function findLayout(head: readonly string[], options: ReadOptions, isSorted: boolean): Layout {
+/** Returns the dialect of the table that begins with `head`, which `isSorted` if it has the order of `scan`. */
+export function findDialect(head: readonly string[], options: ReadOptions, isSorted: boolean): Dialect {
   const lines = head.map(withoutCr);
   // Spreadsheets may write "sep=;" as the first line.
   const first = lines.findIndex(isFilled);
@@ -63,7 +63,9 @@ export function findLayout(head: readonly string[], options: ReadOptions, isSort
   // What `scan` prints has no title, and may have the key "name" with the value "value" anywhere.
   const searched = isSorted && options.header === null ? lines.slice(0, 1) : lines;
   const header = options.header === 0 ? null : findHeader(searched, separators, options);
-  return header === null ? layoutOfRows(lines, separators, options, isSorted) : layoutOfHeader(lines, header, options);
+  return header === null
+    ? dialectOfRows(lines, separators, options, isSorted)
+    : dialectOfHeader(lines, header, options);
 }
 
 function isEmptyRow(text: string): boolean {
@@ -125,7 +127,7 @@ function namedColumns(names: readonly string[]): [keys: number[], values: number
   return [keyNames.map(matching).find((found) => found.length > 0) ?? [], matching(valueName)];
 }
 
-function layoutOfHeader(lines: readonly string[], { at, separator, names }: Header, options: ReadOptions): Layout {
+function dialectOfHeader(lines: readonly string[], { at, separator, names }: Header, options: ReadOptions): Dialect {
   const [key = 0, value = 1] = columnsOfHeader(names, options.columns, at + 1);
   const others = names.filter((name, column) => name !== "" && name !== "ttlms" && column !== key && column !== value);
   const expiry = others.find((name) => expiryName.test(name));
@@ -173,7 +175,7 @@ function columnOf(column: string, names: readonly string[], line: number): numbe
   );
 }
 
-function layoutOfRows(lines: string[], separators: string[], options: ReadOptions, isSorted: boolean): Layout {
+function dialectOfRows(lines: string[], separators: string[], options: ReadOptions, isSorted: boolean): Dialect {
   const linesBefore = firstRowOf(lines, separators);
   const line = linesBefore + 1;
   const body = lines.slice(linesBefore);

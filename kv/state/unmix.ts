@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { mixWord } from "./checksums.ts";
+import { mixWord } from "../../raft/common/encoding/checksums.ts";
 
 /** Returns the state that `finishMix` turns into `finished`. */
 export function stateBeforeFinish(finished: number): number {

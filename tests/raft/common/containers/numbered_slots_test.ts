@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { NumberedSlots } from "../../../../raft/common/collections/numbered_slots.ts";
+import { NumberedSlots } from "../../../../raft/common/containers/numbered_slots.ts";
 import { seededRandom } from "../../../support/seeded_random.ts";
 import { slow } from "../../../support/slow.ts";
 

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
-import { PrefixTree } from "../../../../raft/common/collections/prefix_tree.ts";
-import { SeededRandom } from "../../../../raft/testing/mod.ts";
+import { PrefixTree } from "../../../kv/machine/prefix_tree.ts";
+import { SeededRandom } from "../../../raft/testing/mod.ts";
 
 Deno.test("PrefixTree: finds exactly the keys that are prefixes of a string, under random additions and deletions", () => {
   const random = new SeededRandom("prefix tree");

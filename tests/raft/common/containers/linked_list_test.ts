@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { type Linked, LinkedList } from "../../../../raft/common/collections/linked_list.ts";
+import { type Linked, LinkedList } from "../../../../raft/common/containers/linked_list.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
 
 class Item implements Linked<Item> {

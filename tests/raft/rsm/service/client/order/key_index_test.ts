@@ -1,6 +1,6 @@
 /** The intrusive hash table, against a Map. */
 import { assert, assertEquals, assertStrictEquals } from "@std/assert";
-import { KeyIndex } from "../../../../raft/common/collections/key_index.ts";
+import { KeyIndex } from "../../../../../../raft/rsm/service/client/order/key_index.ts";
 
 interface Item {
   readonly key: string;
