@@ -187,7 +187,7 @@ describe("adapters", () => {
         express()
           .get("/unnamed", late({}), used)
           .get("/", late({ prefix: "limits/search/" }), used)
-          .use((error, request, response, _next) => response.json(error.message)),
+          .use((error, _request, response, _next) => response.json(error.message)),
       );
       expect(await get("/unnamed")).toBe("1");
       expect(await get("/unnamed")).toContain("would share their counts");
