@@ -8,8 +8,7 @@
  * @module
  */
 import { KvServer } from "../kv/kv_server.ts";
-import { fromArguments } from "./process/node_settings.ts";
-import { nodeUsage } from "./process/node_usage.ts";
+import { fromArguments, nodeOptionRows } from "./process/node_settings.ts";
 import { runAsChild } from "./process/run_server.ts";
 
 /** Runs the node that the arguments of this process describe. */
@@ -24,6 +23,23 @@ export function runNodeProcess(): Promise<never> {
     const { ShardServer } = await import("../kv/shards/server/server.ts");
     return await ShardServer.start({ ...options, ...shards });
   });
+}
+
+/** Returns the text that `--help` prints. This program cannot use the shell's parser. */
+function nodeUsage(): string {
+  const flags = nodeOptionRows.flatMap((
+    [definition, help],
+  ) => [`  ${definition.replace(/:[^>]*/, "")}`, `      ${help}`]);
+  return [
+    "Usage: deno run -A shell/node.ts --data <directory> [flags]",
+    "",
+    "Runs one node until it is stopped (Ctrl-C). With only --data, it is a cluster of one.",
+    "To use the store, run `deno task shell` in a clone, or `balsa shell`.",
+    "",
+    ...flags,
+    "",
+    "`balsa node` also has --check, --config and the BALSA_* variables; see docs/flags.md.",
+  ].join("\n");
 }
 
 if (import.meta.main) await runNodeProcess();

@@ -223,7 +223,7 @@ export type RaftEvent =
      *
      * @internal
      */
-    readonly isDeaf?: boolean;
+    readonly pausesTimeout?: boolean;
   }
   /** A message arrived. */
   | { readonly type: "message"; readonly message: Message }

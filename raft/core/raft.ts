@@ -52,7 +52,9 @@ export class Raft {
     switch (event.type) {
       case "tick":
         state.tickedAtMs = event.nowMs;
-        if (event.isDeaf) return state.role === "leader" ? leader.tickHeartbeat(state) : follower.reportAlive(state);
+        if (event.pausesTimeout) {
+          return state.role === "leader" ? leader.tickHeartbeat(state) : follower.reportAlive(state);
+        }
         state.ticksSinceLeader += 1;
         state.ticksSincePromise += 1;
         return state.role === "leader" ? leader.tickLeader(state) : follower.tickFollower(state);

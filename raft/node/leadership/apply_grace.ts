@@ -3,8 +3,8 @@
  *
  * A node applies an entry without interruption, and sends no heartbeat or answer meanwhile. With cold code on a small
  * machine, a megabyte of writes can take longer than the election timeout. An election would not help, because the next
- * leader must apply the same entry. So for a time that follows the entry's size, silence makes a tick deaf
- * (`poll_check.ts`). A leader whose process exits gets no such time.
+ * leader must apply the same entry. So for a time that follows the entry's size, the election timeout is paused, as in
+ * `poll_check.ts`. A leader whose process exits gets no such time.
  *
  * @module
  */

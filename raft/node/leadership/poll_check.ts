@@ -3,12 +3,12 @@
  *
  * An event loop is *starved* if it runs timers but does not poll for I/O, as in a Deno program that never rests.
  * Heartbeats then wait unread while the election timeout runs. So a node that has waited for half that timeout checks
- * that its runtime polls, and repeats the check every quarter. Until a check returns, its ticks are *deaf*: the core
- * does not count them as silence. If a check is late, the node reports starvation, and tries to cause a poll.
+ * that its runtime polls, and repeats the check every quarter. Until a check returns, the election timeout is paused.
+ * If a check is late, the node reports starvation, and tries to cause a poll.
  *
  * - A node that hears its peers, and whose writes are quick, makes no check.
- * - One silence has at most {@link maxWaitTicks} deaf ticks, 4.8 s by default, even if no check ever returns.
- * - Deaf ticks only lengthen the time in which a node does not vote, so leases stay valid.
+ * - One silence pauses it for at most {@link maxWaitTicks} ticks, 4.8 s by default, even if no check ever returns.
+ * - A pause only lengthens the time in which a node does not vote, so leases stay valid.
  *
  * @module
  */
@@ -23,7 +23,7 @@ const starvedWakeUps = 5;
 
 type Context = Pick<NodeContext, "poller" | "clock" | "timing">;
 
-/** Decides which ticks are deaf, and notices a starved event loop. */
+/** Decides when the election timeout is paused, and notices a starved event loop. */
 export class PollCheck {
   /** The length of a wait after which the checks begin. It exceeds the heartbeat interval. */
   readonly firstCheckTicks: number;
@@ -31,8 +31,8 @@ export class PollCheck {
   /** The check that has not returned, and how often the timer has fired since it began. */
   #pending: { wakeUps: number } | null = null;
   #ticksToNextCheck = 0;
-  /** The deaf ticks of the current silence. */
-  #deafTicks = 0;
+  /** The ticks for which the current silence has paused the timeout. */
+  #pausedTicks = 0;
   #starvedAtMs: number | undefined;
 
   constructor(node: Context) {
@@ -55,18 +55,18 @@ export class PollCheck {
     return silentTicks + 1 >= this.firstCheckTicks;
   }
 
-  /** Returns whether this tick is deaf. The arguments are the waits for the peers and for the disk before it. */
+  /** Returns whether this tick pauses the timeout. The arguments are the waits for the peers and for the disk. */
   tick(silentTicks: number, writeMs: number): boolean {
     const { timing } = this.#node;
     const awaitsPeers = this.awaitsPeers(silentTicks);
     const awaitsDisk = writeMs >= this.firstCheckTicks * timing.tickMs;
-    const isDeaf = awaitsPeers && this.isPending && this.#deafTicks < maxWaitTicks(timing);
-    if (isDeaf) this.#deafTicks += 1;
-    if (!awaitsPeers) this.#deafTicks = 0;
+    const isPaused = awaitsPeers && this.isPending && this.#pausedTicks < maxWaitTicks(timing);
+    if (isPaused) this.#pausedTicks += 1;
+    if (!awaitsPeers) this.#pausedTicks = 0;
 
     if (awaitsPeers || awaitsDisk) this.#checkIfDue();
     else this.#stopChecking();
-    return isDeaf;
+    return isPaused;
   }
 
   /** Called when the node's timer has fired. */

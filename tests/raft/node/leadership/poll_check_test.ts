@@ -18,16 +18,16 @@ function scripted() {
   const calls: (() => void)[] = [];
   const poller = { hastened: 0, afterPoll: (done: () => void) => calls.push(done), hasten: () => poller.hastened++ };
   const check = new PollCheck({ timing: defaultTiming, clock: new ManualClock(), poller });
-  const deafAmong = (ticks: number, { silentTicks = 5, writeMs = 0 } = {}) =>
+  const pausedAmong = (ticks: number, { silentTicks = 5, writeMs = 0 } = {}) =>
     Array.from({ length: ticks }).filter(() => check.tick(silentTicks, writeMs)).length;
-  return { check, calls, poller, deafAmong };
+  return { check, calls, poller, pausedAmong };
 }
 
 Deno.test("poll check: there is none before half an election timeout, and then one in each quarter", () => {
-  const { calls, deafAmong } = scripted();
-  assertEquals([deafAmong(100, { silentTicks: 4, writeMs: 149 }), calls.length], [0, 0]);
+  const { calls, pausedAmong } = scripted();
+  assertEquals([pausedAmong(100, { silentTicks: 4, writeMs: 149 }), calls.length], [0, 0]);
   const counts = Array.from({ length: 7 }, () => {
-    assertEquals(deafAmong(1), 0);
+    assertEquals(pausedAmong(1), 0);
     calls.at(-1)!();
     return calls.length;
   });
@@ -35,29 +35,29 @@ Deno.test("poll check: there is none before half an election timeout, and then o
 });
 
 Deno.test("poll check: one that never returns delays each silence by 16 election timeouts", () => {
-  const { calls, deafAmong } = scripted();
-  assertEquals(deafAmong(1_000), 16 * 12);
+  const { calls, pausedAmong } = scripted();
+  assertEquals(pausedAmong(1_000), 16 * 12);
   assertEquals(calls.length, 1);
-  assertEquals(deafAmong(1, { silentTicks: 0 }), 0);
-  assertEquals(deafAmong(2), 1);
+  assertEquals(pausedAmong(1, { silentTicks: 0 }), 0);
+  assertEquals(pausedAmong(2), 1);
   calls[0]!();
-  assertEquals(deafAmong(1_000), 16 * 12 - 1, "the end of an earlier check proves nothing about this one");
+  assertEquals(pausedAmong(1_000), 16 * 12 - 1, "the end of an earlier check proves nothing about this one");
 });
 
 Deno.test("poll check: starvation takes five wake-ups, however many ticks they run, and hastens the poll once", () => {
-  const { check, poller, deafAmong } = scripted();
+  const { check, poller, pausedAmong } = scripted();
   const after = (wakeUps: number) => {
     for (let count = 0; count < wakeUps; count++) check.woke();
     return [check.starvedAtMs !== undefined, poller.hastened];
   };
   assertEquals(after(10), [false, 0]);
-  deafAmong(20);
+  pausedAmong(20);
   assertEquals([after(4), after(1), after(10)], [[false, 0], [true, 1], [true, 1]]);
 });
 
-Deno.test("poll check: a late write causes one, but makes no tick deaf", () => {
-  const { calls, deafAmong } = scripted();
-  assertEquals([deafAmong(6, { silentTicks: 0, writeMs: 150 }), calls.length], [0, 1]);
+Deno.test("poll check: a late write causes one, but pauses no timeout", () => {
+  const { calls, pausedAmong } = scripted();
+  assertEquals([pausedAmong(6, { silentTicks: 0, writeMs: 150 }), calls.length], [0, 1]);
 });
 
 interface World {
