@@ -68,6 +68,7 @@ import type { Clock } from "../common/ports/clock.ts";
 import { CallError } from "../rsm/service/client/contracts/call_error.ts";
 import { readCheck, type ServiceReadOptions } from "../rsm/service/client/contracts/options.ts";
 import { Service } from "../rsm/service/server/server.ts";
+import { speculate } from "./speculation/speculate.ts";
 import { serviceKinds, type ServiceOptions } from "../rsm/service/server/serving_node.ts";
 import type { ClusterStatus, ServiceStatus } from "../server/status.ts";
 import { ReadSlice } from "../common/async/read_slice.ts";
@@ -118,7 +119,7 @@ export interface ReplicateOptions<State extends object, Commands>
    * The leader emits `commandSlow` for a command that takes 100 ms or more. If a command outlasts the election timeout
    * (300 ms), the other nodes may elect a new leader, which receives the same call. So a leader refuses a call that has
    * already run too long on itself or on two other nodes: it fails with a `StateError`, and changes nothing. Such a
-   * call normally runs at most twice (`raft/rsm/service/server/overruns.ts`). Slow timers and migrations are refused in
+   * call normally runs at most twice (`raft/replicate/speculation/overruns.ts`). Slow timers and migrations are refused in
    * the same way, and refused work of `every` pauses for a minute.
    *
    * `--v8-flags=--invocation-count-for-turbofan=300` speeds up single calls, because V8 then optimizes rarely run code.
@@ -295,7 +296,7 @@ export async function serveObject<State extends object, Commands>(
       if (error !== null && !options.onStopped && !options.onEvent) console.error(`Node ${id} has stopped:`, error);
       return options.onStopped?.(error);
     },
-  }, { isWrapped: true, upgradeAfterMs: options.upgradeAfterMs });
+  }, { isWrapped: true, speculate, upgradeAfterMs: options.upgradeAfterMs });
   machine.program.emit = service.emit ?? new EventLog({ node: id, clock, onEvent: warnOnConsole }).emit;
   const backups = options.backups && new BackupScheduler(options.backups, options, service);
   const client = service.client({ timeoutMs, isWrapped: true });

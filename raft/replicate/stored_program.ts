@@ -11,7 +11,7 @@ import { type Backup, layerOf } from "../rsm/admin/backup.ts";
 import { CborError } from "../common/encoding/cbor.ts";
 import { ShapeError } from "../common/encoding/fields.ts";
 import { openSnapshot } from "../common/encoding/snapshot_header.ts";
-import { SpeculativeSessions } from "../rsm/service/server/speculative_sessions.ts";
+import { SpeculativeSessions } from "./speculation/speculative_sessions.ts";
 
 /** The program data in a backup. */
 export interface StoredProgram {

@@ -7,6 +7,7 @@ import { crc32, mixWord } from "../common/encoding/checksums.ts";
 import { digestOf } from "../rsm/machine/value_digest.ts";
 import { CallError } from "../rsm/service/client/contracts/call_error.ts";
 import type { RepeatContext, ServedMachine } from "../rsm/service/served_machine.ts";
+import { speculate } from "../replicate/speculation/speculate.ts";
 import { Service } from "../rsm/service/server/server.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 import { MachineTestError, type MachineTestRuns, type StartNode } from "./tested_node.ts";
@@ -32,7 +33,7 @@ export function servedNodes<Command, Result, Query, Answer, Machine>(
       (number, applied, digest) =>
         onApplied({ number, digest, text: () => JSON.stringify(applied), invariantHolds: () => invariant(machine) }),
     );
-    const service = await Service.start(machine, options);
+    const service = await Service.start(machine, options, { speculate });
     const client = service.client();
     return {
       async call(random) {

@@ -6,7 +6,7 @@
  *
  * | frame | item |
  * |---|---|
- * | first, exactly one | `["balsa-sessions", 1, sequence, clusterTimeMs, number of sessions]`. If there are tokens: `["balsa-sessions", 2, …, [token, …]]`. After a speculative entry (`server/changes_entry.ts`): `["balsa-sessions", 3, …, [token, …], id of that entry]` |
+ * | first, exactly one | `["balsa-sessions", 1, sequence, clusterTimeMs, number of sessions]`. If there are tokens: `["balsa-sessions", 2, …, [token, …]]`. After a speculative entry (`replicate/speculation/changes_entry.ts`): `["balsa-sessions", 3, …, [token, …], id of that entry]` |
  * | sessions, any number | `[id, lastActiveMs, lowestSerial, count, (serial, result) × count, id, …]`. The least recently used session comes first. A session may span frames. |
  *
  * Each result is stored as a byte string that holds its encoding. The byte string is empty if the command was executed

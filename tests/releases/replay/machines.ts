@@ -13,7 +13,7 @@ import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
 import { encodePlain } from "../../../raft/replicate/state/codec.ts";
 import { ReplicatedMap } from "../../../raft/replicate/state/replicated_map.ts";
 import { Sessions } from "../../../raft/rsm/service/server/sessions.ts";
-import { SpeculativeSessions } from "../../../raft/rsm/service/server/speculative_sessions.ts";
+import { SpeculativeSessions } from "../../../raft/replicate/speculation/speculative_sessions.ts";
 
 export const currentMachines = {
   ...{ Sessions, KvMachine, CoordinatorMachine },

@@ -4,9 +4,15 @@
  * @module
  */
 import { defineThresholds } from "../../../common/hooks/thresholds.ts";
-import { ServiceProtocol, type SessionCommand } from "../protocol.ts";
+import { ServiceProtocol, type SessionCommand, type SessionResult } from "../protocol.ts";
 import type { Served } from "./requests.ts";
-import type { ClientCommand, Outcome } from "./request_queue.ts";
+import type { SubmitOutcome } from "../../../node/pending/errors.ts";
+import type { Refusal } from "../../../wire/reply.ts";
+
+/** The commands of one request, with or without a session. */
+export type ClientCommand<Command> = Extract<SessionCommand<Command>, { readonly kind: "batch" | "plain" }>;
+/** How a request has ended. */
+export type Outcome<Result> = SubmitOutcome<SessionResult<Result> | Refusal>;
 
 const thresholds = defineThresholds("batchEntries", {
   /** Maximum cost of an entry with several commands; see `Preflight.costOf`. It stands for a few milliseconds. */

@@ -14,11 +14,11 @@
  *
  * @module
  */
-import { CborError, type CborValue } from "../../../common/encoding/cbor_value.ts";
-import { ShapeError } from "../../../common/encoding/fields.ts";
-import type { Shape } from "../../../common/encoding/shape.ts";
-import { decodeResult, type SessionsReader, type SnapshotHead } from "../session_snapshot.ts";
-import { maxOutstanding, type SessionTable } from "../session_table.ts";
+import { CborError, type CborValue } from "../../common/encoding/cbor_value.ts";
+import { ShapeError } from "../../common/encoding/fields.ts";
+import type { Shape } from "../../common/encoding/shape.ts";
+import { decodeResult, type SessionsReader, type SnapshotHead } from "../../rsm/service/session_snapshot.ts";
+import { maxOutstanding, type SessionTable } from "../../rsm/service/session_table.ts";
 
 /** A session begins with its id, its last activity, its lowest serial number and its number of results. */
 const headerFields = 4;

@@ -1,5 +1,5 @@
 /**
- * The replica's side of speculative execution (`speculation.ts`). Commands run only on the leader, which writes their
+ * The replica's side of speculative execution (`executor.ts`). Commands run only on the leader, which writes their
  * changes to the log as *speculative entries* (`changes_entry.ts`). This module applies those entries.
  *
  * It also handles the upgrade from an older cluster version, in which the log holds the commands themselves and every
@@ -7,9 +7,9 @@
  *
  * @module
  */
-import type { ReplicatedStateMachine } from "../../machine/replicated_state_machine.ts";
-import type { Emit } from "../../../common/monitoring/events.ts";
-import type { ApplyContext } from "../../machine/state_machine.ts";
+import type { ReplicatedStateMachine } from "../../rsm/machine/replicated_state_machine.ts";
+import type { Emit } from "../../common/monitoring/events.ts";
+import type { ApplyContext } from "../../rsm/machine/state_machine.ts";
 import {
   type ChangesEntry,
   type ExecutedBatch,
@@ -20,11 +20,11 @@ import {
   matchesSessions,
   type SpeculativeEntry,
 } from "./changes_entry.ts";
-import type { SessionResult } from "../protocol.ts";
-import type { Restoring } from "../served_machine.ts";
+import type { SessionResult } from "../../rsm/service/protocol.ts";
+import type { Restoring } from "../../rsm/service/served_machine.ts";
 import { repairingReader, repairSessions } from "./legacy_session_repair.ts";
-import type { SessionsReader, SnapshotHead } from "../session_snapshot.ts";
-import { Sessions } from "./sessions.ts";
+import type { SessionsReader, SnapshotHead } from "../../rsm/service/session_snapshot.ts";
+import { Sessions } from "../../rsm/service/server/sessions.ts";
 
 /** A replica whose state machine is {@link SpeculativeSessions}. */
 export type SpeculativeReplica<Command, Result, Query, Answer> = ReplicatedStateMachine<

@@ -1,7 +1,7 @@
-/** The three rules of `raft/rsm/service/server/overruns.ts`. */
+/** The three rules of `raft/replicate/speculation/overruns.ts`. */
 import { assertEquals, assertMatch } from "@std/assert";
-import { Overruns } from "../../../../../raft/rsm/service/server/overruns.ts";
-import { ManualClock, settle } from "../../../../support/manual_clock.ts";
+import { Overruns } from "../../../../raft/replicate/speculation/overruns.ts";
+import { ManualClock, settle } from "../../../support/manual_clock.ts";
 
 /** Returns a leader that has just asked the other voters. */
 function surveying(others: number) {

@@ -1,10 +1,10 @@
 /**
- * The leader's speculative state (`speculation.ts`), and the limits on how far it runs ahead of the committed state.
+ * The leader's speculative state (`executor.ts`), and the limits on how far it runs ahead of the committed state.
  *
  * @module
  */
-import { defineThresholds } from "../../../common/hooks/thresholds.ts";
-import type { Running } from "../served_machine.ts";
+import { defineThresholds } from "../../common/hooks/thresholds.ts";
+import type { Running } from "../../rsm/service/served_machine.ts";
 
 /** The limits of speculative execution. */
 export const thresholds: Readonly<Record<"maxCommands" | "maxBytes" | "maxEntries" | "renewMs", number>> =

@@ -1,12 +1,12 @@
 /**
- * Computes one speculative entry (`speculation.ts`): selects the requests that fit in it, and runs their commands on the
+ * Computes one speculative entry (`executor.ts`): selects the requests that fit in it, and runs their commands on the
  * leader's copy of the state.
  *
  * @module
  */
-import type { CborWriter } from "../../../common/encoding/cbor_writer.ts";
-import type { Clock } from "../../../common/ports/clock.ts";
-import type { Protocol, RunTask } from "../served_machine.ts";
+import type { CborWriter } from "../../common/encoding/cbor_writer.ts";
+import type { Clock } from "../../common/ports/clock.ts";
+import type { Protocol, RunTask } from "../../rsm/service/served_machine.ts";
 import { type ExecutedBatch, hasRun, isAccepted, type KnownSessions } from "./changes_entry.ts";
 import type { Overruns } from "./overruns.ts";
 import { type Request, type RequestQueue, split } from "./request_queue.ts";

@@ -1,18 +1,11 @@
 /**
- * The requests that a leader executes speculatively (`speculation.ts`). A request *waits* until it runs, and is then *in
+ * The requests that a leader executes speculatively (`executor.ts`). A request *waits* until it runs, and is then *in
  * flight* until its entry has an outcome. If that entry is void, the request is retried.
  *
  * @module
  */
-import type { SubmitOutcome } from "../../../node/pending/errors.ts";
-import type { Refusal } from "../../../wire/reply.ts";
-import type { SessionCommand, SessionResult } from "../protocol.ts";
+import type { ClientCommand, Outcome } from "../../rsm/service/server/batch_entries.ts";
 import type { ExecutedBatch } from "./changes_entry.ts";
-
-/** The commands of one request, with or without a session. */
-export type ClientCommand<Command> = Extract<SessionCommand<Command>, { readonly kind: "batch" | "plain" }>;
-/** How a request has ended. */
-export type Outcome<Result> = SubmitOutcome<SessionResult<Result> | Refusal>;
 
 /** The session and the serial numbers of a request's commands. */
 type Position = Omit<ExecutedBatch<never>, "results">;

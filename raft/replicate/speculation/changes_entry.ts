@@ -1,5 +1,5 @@
 /**
- * The log entries of speculative execution (`speculation.ts`), in which the leader runs commands on a copy of the state
+ * The log entries of speculative execution (`executor.ts`), in which the leader runs commands on a copy of the state
  * and replicates only the resulting changes. These entries require cluster version 4.
  *
  * ```text
@@ -33,9 +33,9 @@
  *
  * @module
  */
-import { deduplicationSince, speculativeEntriesSince } from "../../../core/version.ts";
-import { CborReader } from "../../../common/encoding/cbor_reader.ts";
-import { CborWriter } from "../../../common/encoding/cbor_writer.ts";
+import { deduplicationSince, speculativeEntriesSince } from "../../core/version.ts";
+import { CborReader } from "../../common/encoding/cbor_reader.ts";
+import { CborWriter } from "../../common/encoding/cbor_writer.ts";
 import {
   bytes,
   type Inline,
@@ -45,11 +45,11 @@ import {
   nullable,
   unsigned,
   writeVariant,
-} from "../../../common/encoding/layout.ts";
-import type { Shape } from "../../../common/encoding/shape.ts";
-import type { CommandCodec } from "../../machine/state_machine.ts";
-import { commandPool, type SessionCommand } from "../protocol.ts";
-import { maxOutstanding, type SessionTable } from "../session_table.ts";
+} from "../../common/encoding/layout.ts";
+import type { Shape } from "../../common/encoding/shape.ts";
+import type { CommandCodec } from "../../rsm/machine/state_machine.ts";
+import { commandPool, type SessionCommand } from "../../rsm/service/protocol.ts";
+import { maxOutstanding, type SessionTable } from "../../rsm/service/session_table.ts";
 
 const changesCode = 5;
 const beginCode = 6;

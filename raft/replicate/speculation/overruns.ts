@@ -1,7 +1,7 @@
 /**
  * Prevents a slow command from causing one election after another.
  *
- * Only the leader runs commands, on a speculative copy of the state (`speculation.ts`). A *task* is a piece of the
+ * Only the leader runs commands, on a speculative copy of the state (`executor.ts`). A *task* is a piece of the
  * application's code that runs on this copy: a client's command, a timer or a migration. While a task runs, the leader
  * sends no heartbeats. A run that outlasts the election timeout is an *overrun*: the leader is probably deposed before
  * it can commit the result, and the next leader gets the same task. The log cannot record an overrun, because the node
@@ -26,9 +26,12 @@
  *
  * @module
  */
-import type { Emit } from "../../../common/monitoring/events.ts";
-import type { Clock, Timer } from "../../../common/ports/clock.ts";
-import { overrunsIn, reportOf, type Statistics } from "./overrun_report.ts";
+import type { Emit } from "../../common/monitoring/events.ts";
+import type { Clock, Timer } from "../../common/ports/clock.ts";
+import type { ServiceStatus } from "../../server/status.ts";
+
+/** The statistics in a status. */
+export type Statistics = ServiceStatus["figures"];
 
 /** A run that takes at least this many milliseconds causes a `commandSlow` event. */
 const slowMs = 100;
@@ -113,10 +116,11 @@ export class Overruns {
     return true;
   }
 
-  /** This node's overruns, for its status. */
+  /** This node's overruns, for its status. Released peers read them there, so their place and format are fixed. */
   statistics(): Statistics {
     this.#expire();
-    return reportOf([...this.#own].map(([id, { durationMs }]) => [id, durationMs]));
+    if (this.#own.size === 0) return {};
+    return { overruns: JSON.stringify([...this.#own].map(([id, { durationMs }]) => [id, durationMs])) };
   }
 
   /** Asks the other voters for their overruns. Calls `onProgress` whenever a waiting task may be able to run. */
@@ -173,5 +177,15 @@ export class Overruns {
       if (this.#own.size <= maxListed && this.#options.clock.monotonicMs() - atMs < retentionMs) return;
       this.#own.delete(id);
     }
+  }
+}
+
+/** Returns the overruns in a voter's status. Returns none if the list is malformed or missing. */
+function overrunsIn(figures: Statistics | null): [id: string, durationMs: number][] {
+  try {
+    const listed = new Map<unknown, unknown>(JSON.parse(String(figures?.overruns ?? "[]")));
+    return [...listed].flatMap(([id, ms]) => typeof id === "string" && typeof ms === "number" ? [[id, ms]] : []);
+  } catch {
+    return [];
   }
 }

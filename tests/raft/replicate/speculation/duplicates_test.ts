@@ -3,15 +3,15 @@
  * rejected. Before that version it is tolerated.
  */
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { ShapeError } from "../../../../../raft/common/encoding/fields.ts";
-import { endFrame } from "../../../../../raft/common/encoding/snapshot_frames.ts";
-import { type ExecutedBatch, findDuplicate } from "../../../../../raft/rsm/service/server/changes_entry.ts";
-import { headFrame, sessionFrames } from "../../../../../raft/rsm/service/session_snapshot.ts";
-import { SpeculativeSessions } from "../../../../../raft/rsm/service/server/speculative_sessions.ts";
-import { TokenTable } from "../../../../../raft/rsm/service/tokens.ts";
-import { SeededRandom } from "../../../../../raft/testing/mod.ts";
-import { Line, protocol } from "../line_cluster.ts";
-import { slow } from "../../../../support/slow.ts";
+import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
+import { endFrame } from "../../../../raft/common/encoding/snapshot_frames.ts";
+import { type ExecutedBatch, findDuplicate } from "../../../../raft/replicate/speculation/changes_entry.ts";
+import { headFrame, sessionFrames } from "../../../../raft/rsm/service/session_snapshot.ts";
+import { SpeculativeSessions } from "../../../../raft/replicate/speculation/speculative_sessions.ts";
+import { TokenTable } from "../../../../raft/rsm/service/tokens.ts";
+import { SeededRandom } from "../../../../raft/testing/mod.ts";
+import { Line, protocol } from "../../rsm/service/line_cluster.ts";
+import { slow } from "../../../support/slow.ts";
 
 const nowMs = 1_700_000_000_000;
 

@@ -1,15 +1,16 @@
 /** Speculative execution on a leader whose log the test commits entry by entry. */
-import { assertEquals, assertMatch } from "@std/assert";
-import { CborReader } from "../../../../../raft/common/encoding/cbor_reader.ts";
-import type { Running } from "../../../../../raft/rsm/service/served_machine.ts";
-import type { LogCommand } from "../../../../../raft/rsm/service/server/changes_entry.ts";
-import { Overruns } from "../../../../../raft/rsm/service/server/overruns.ts";
-import { SpeculativeExecutor } from "../../../../../raft/rsm/service/server/speculation.ts";
-import { SpeculativeSessions } from "../../../../../raft/rsm/service/server/speculative_sessions.ts";
-import { SeededRandom } from "../../../../../raft/testing/mod.ts";
-import { ManualClock } from "../../../../support/manual_clock.ts";
-import { setThresholds } from "../../../../support/thresholds.ts";
-import { Line } from "../line_cluster.ts";
+import { assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { CborReader } from "../../../../raft/common/encoding/cbor_reader.ts";
+import type { Running } from "../../../../raft/rsm/service/served_machine.ts";
+import type { LogCommand } from "../../../../raft/replicate/speculation/changes_entry.ts";
+import { Overruns } from "../../../../raft/replicate/speculation/overruns.ts";
+import { SpeculativeExecutor } from "../../../../raft/replicate/speculation/executor.ts";
+import { SpeculativeSessions } from "../../../../raft/replicate/speculation/speculative_sessions.ts";
+import { Service, speculate } from "../../../../raft/mod.ts";
+import { SeededRandom, Simulation } from "../../../../raft/testing/mod.ts";
+import { ManualClock } from "../../../support/manual_clock.ts";
+import { setThresholds } from "../../../support/thresholds.ts";
+import { Line } from "../../rsm/service/line_cluster.ts";
 
 /** A line whose changes are the new words. A word that is a number takes that many milliseconds. */
 class SpeculativeLine extends Line {
@@ -271,4 +272,19 @@ test("after old entries, commands wait until the replicas agree", async (leader)
   leader.isAgreed = true;
   await leader.line.clock.advance(5);
   assertEquals([await leader.commit(), leader.replies, leader.requestedVersions], [[1], ["2"], [11]]);
+});
+
+Deno.test("Service: refuses a machine with `running` or `repeat`, unless it is given `speculate`", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const line = new SpeculativeLine(10);
+    const peers = { n1: "127.0.0.1:1" };
+    const options = { id: "n1", listen: peers.n1, peers, dataDir: "data", platform: simulation.process("n1").start() };
+    for (const machine of [line, Object.assign(new Line(), { repeat: () => true })]) {
+      await assertRejects(() => Service.start(machine, options), TypeError, "{ speculate }");
+    }
+    await using service = await Service.start(line, options, { speculate });
+    await using client = service.client();
+    assertEquals([await client.execute("a"), line.runs], ["1", ["a"]]);
+  });
 });

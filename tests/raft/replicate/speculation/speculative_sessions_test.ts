@@ -3,8 +3,8 @@
  * executes. The other kind, a speculative entry, contains the changes from commands that only the leader executed.
  */
 import { assertEquals } from "@std/assert";
-import { SpeculativeSessions } from "../../../../../raft/rsm/service/server/speculative_sessions.ts";
-import { Line } from "../line_cluster.ts";
+import { SpeculativeSessions } from "../../../../raft/replicate/speculation/speculative_sessions.ts";
+import { Line } from "../../rsm/service/line_cluster.ts";
 
 /** Returns a replica with one open session, and functions that apply the next entry of its log. */
 function newReplica() {
