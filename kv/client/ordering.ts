@@ -2,17 +2,15 @@
  * What the store's operations and queries read and write, so that a Clerk can keep the order of its calls on a key. See
  * `raft/rsm/service/client/order/call_order.ts`.
  *
- * A comparison is a read. What a transaction reads decides what it writes, so later writes follow even its ranges.
- * Locks and leases have claims of their own. Renewals and the waiters of a lock have none, and so never wait. The keys
- * that `revokeLease` deletes are unknown here, so it is ordered only with the calls that name its lease.
+ * Each operation's definition gives its `claims`, and `claimsOfQuery` gives those of the queries. Locks and leases have
+ * claims of their own. Renewals and the waiters of a lock have none, and so never wait.
  *
  * @module
  */
-import { type Operation, unwrapped } from "../operations/mod.ts";
+import { type Operation, operationsByKind } from "../operations/mod.ts";
+import type { Claims } from "../operations/operation.ts";
 import { boundsOf, type KeySelection } from "../operations/pages.ts";
 import type { KvQuery } from "../operations/queries.ts";
-import type { Step } from "../operations/steps.ts";
-import type { Branches } from "../operations/transaction.ts";
 import { nameOfCatalog } from "../state/collections/catalog.ts";
 import type { Outcome, ReadResult } from "../state/store.ts";
 import { copyOfValue } from "../values.ts";
@@ -26,14 +24,15 @@ const maxProxiedLength = 16 * 1024;
 /** See {@link withFewRanges}. */
 const maxRangeClaims = 128;
 
-/** Returns the rules for the client of one store or shard. Different shards use the same ids for their leases. */
+/** Returns the rules for the client of one store or shard. */
 export function orderingOf(order: CallOrder, shard: number): Ordering<Operation | KvQuery> {
+  const claim = claimsIn(shard);
   return {
     order,
     claimsOf: (item, kind) =>
       kind === "commands"
-        ? claimsOf(item as Operation, shard)
-        : claimsOfQuery(item as KvQuery, kind === "stale", shard),
+        ? claimsOf(item as Operation, claim)
+        : claimsOfQuery(item as KvQuery, kind === "stale", claim),
     // The caller may change an array of bytes after the call.
     sizeOfPut: (item) => isPlainPut(item) && typeof item.value === "string" ? item.value.length : null,
     canRide: ({ kind }) => kind === "get",
@@ -67,34 +66,26 @@ function isPlainPut(item: Operation | KvQuery): item is Extract<Operation, { kin
   return item.kind === "put" || item.kind === "putWithTtl";
 }
 
+/** Returns the makers of claims for one store or shard. Different shards use the same ids for their leases. */
+export function claimsIn(shard: number): Claims<Claim> {
+  return {
+    key: keyClaims,
+    range: rangeClaims,
+    lock: (access, name) => typeof name === "string" ? [new Claim(access, "name", `lock ${name}`)] : [],
+    lease: (access, id) => typeof id === "number" ? [new Claim(access, "name", `lease ${shard} ${id}`)] : [],
+  };
+}
+
+const unsharded = claimsIn(0);
+
 /** Returns the claims of an operation. */
-export function claimsOf(keyed: Operation, shard = 0): Claim[] {
-  const operation = unwrapped(keyed);
-  switch (operation.kind) {
-    case "transaction":
-    case "txn":
-      return claimsOfTransaction(operation, shard);
-    case "deletePrefix":
-      return rangeClaims("write", { prefix: operation.prefix });
-    case "declareIndexes":
-      // It judges the records that were written before it, and governs those after it. Queries follow it by the key.
-      return [...rangeClaims("read", { prefix: operation.key }), ...keyClaims("write", operation.key)];
-    case "rename":
-      return [...keyClaims("write", operation.key), ...keyClaims("write", operation.to)];
-    case "acquireLock":
-    case "releaseLock":
-      return lockClaims("write", operation.name);
-    case "revokeLease":
-      return leaseClaims("write", operation.lease, shard);
-    case "putWithLease":
-      return claimsOfStep(operation, shard);
-    default:
-      return "key" in operation ? keyClaims("write", operation.key) : [];
-  }
+export function claimsOf(operation: Operation, claim: Claims<Claim> = unsharded): Claim[] {
+  const claims = operationsByKind.get(operation.kind)?.claims(operation, claim) ?? [];
+  return claims.length > maxRangeClaims ? withFewRanges(claims) : claims;
 }
 
 /** Returns the claims of a query. */
-export function claimsOfQuery(query: KvQuery, isStale: boolean, shard = 0): Claim[] {
+export function claimsOfQuery(query: KvQuery, isStale: boolean, claim: Claims<Claim> = unsharded): Claim[] {
   switch (query.kind) {
     case "get":
     case "ttl":
@@ -114,24 +105,23 @@ export function claimsOfQuery(query: KvQuery, isStale: boolean, shard = 0): Clai
     case "acrossShards":
       return query.queries.flatMap((one) => claimsOfQuery(one, isStale));
     case "lock":
-      return lockClaims("read", query.name);
+      return claim.lock("read", query.name);
     case "lease":
-      return leaseClaims("read", query.lease, shard);
+      return claim.lease("read", query.lease);
+    case "lockGrant":
+    case "leases":
+    case "collections":
+    case "connect":
+    case "connectWatch":
+    case "watch":
+    case "watchWithExpiry":
+    case "watchSet":
+    case "watchSetWithExpiry":
+      return [];
     default:
+      query satisfies never;
       return [];
   }
-}
-
-function claimsOfTransaction({ comparisons, then, else: otherwise }: Branches<Step>, shard: number): Claim[] {
-  const claims: Claim[] = [];
-  for (const step of then) claims.push(...claimsOfStep(step, shard));
-  for (const step of otherwise) claims.push(...claimsOfStep(step, shard));
-  for (const it of comparisons) {
-    if (it.kind === "lock") claims.push(...lockClaims("read", it.lock));
-    else if (it.kind === "records" && it.to !== it.from) claims.push(...rangeClaims("read", { prefix: it.key }));
-    else claims.push(...keyClaims("read", it.key));
-  }
-  return claims.length > maxRangeClaims ? withFewRanges(claims) : claims;
 }
 
 /** Each write is compared with every range of a command. So many ranges, which only read, become one that covers them all. */
@@ -144,13 +134,7 @@ function withFewRanges(claims: Claim[]): Claim[] {
   return [...claims.filter(({ kind }) => kind !== "range"), new Claim("read", "range", from, until)];
 }
 
-function claimsOfStep(step: Step, shard: number): Claim[] {
-  if (step.kind === "range") return rangeClaims("read", step);
-  const claims = keyClaims(step.kind === "get" ? "read" : "write", step.key);
-  return step.kind === "putWithLease" ? [...claims, ...leaseClaims("read", step.lease, shard)] : claims;
-}
-
-/** Returns the claim on a key. Here and below, an invalid argument has none: its call fails when it is encoded. */
+/** Returns the claim on a key. As for all claims, an invalid argument has none: its call fails when it is encoded. */
 export function keyClaims(access: Access, key: string): Claim[] {
   return typeof key === "string" ? [new Claim(access, "key", key)] : [];
 }
@@ -166,12 +150,4 @@ export function rangeClaims(access: Access, selected: Selected): Claim[] {
   if (cursor && reverse && (end === undefined || cursor < end)) end = cursor;
   if (cursor && !reverse && cursor >= start) start = `${cursor}\0`;
   return [new Claim(access, "range", start, end)];
-}
-
-function lockClaims(access: Access, name: string): Claim[] {
-  return typeof name === "string" ? [new Claim(access, "name", `lock ${name}`)] : [];
-}
-
-function leaseClaims(access: Access, lease: number, shard: number): Claim[] {
-  return typeof lease === "number" ? [new Claim(access, "name", `lease ${shard} ${lease}`)] : [];
 }

@@ -1,14 +1,11 @@
 /**
  * Estimates the cost of writes to collections, so that a batch of them is split into several log entries; see
- * `Preflight.costOf`. It parses nothing, so it assumes the worst, and lets an entry take some 50 ms in that case.
+ * `OperationDefinition.cost`. It parses nothing, so it assumes the worst, and lets an entry take some 50 ms in that case.
  *
  * @module
  */
-import { maxDeletedKeys, maxRecordEntries, maxSmallTransactionOperations } from "../limits.ts";
-import type { Operation } from "../operations/mod.ts";
-import type { ReadableState } from "../operations/query.ts";
-import { isEmptyRange } from "../operations/records.ts";
-import { itemCountOf } from "../operations/transaction.ts";
+import { maxDeletedKeys, maxRecordEntries } from "../limits.ts";
+import type { Costs } from "../operations/operation.ts";
 import type { Value } from "../values.ts";
 import { Utf8Text } from "../../raft/common/encoding/utf8_text.ts";
 
@@ -21,42 +18,18 @@ const declarationMs = 2_000;
 const unknownCost = 2;
 
 /** The estimates for one store. */
-export class WriteCosts {
-  readonly #state: ReadableState;
+export class WriteCosts implements Costs {
+  readonly state: Costs["state"];
   /** Until this cluster time, any key may become a record, with any indexes, before its write is applied. */
   #declaringUntilMs = 0;
 
-  constructor(state: ReadableState) {
-    this.#state = state;
+  constructor(state: Costs["state"]) {
+    this.state = state;
   }
 
-  /** Returns 0 for an operation on plain keys, unless it is a large transaction. */
-  costOf(operation: Operation): number {
-    switch (operation.kind) {
-      case "declareIndexes":
-        return this.#declaration();
-      case "rename":
-        // The source may be large, and the target a record.
-        return this.#costOfWrite({ key: operation.key }) +
-          this.#costOfWrite({ key: operation.to, value: this.#state.store.read(operation.key).value });
-      case "transaction":
-      case "txn": {
-        const { comparisons, then, else: otherwise } = operation;
-        if (itemCountOf(operation) > maxSmallTransactionOperations) return maxDeletedKeys;
-        let cost = comparisons.some((one) => one.kind === "records" && !isEmptyRange(one)) ? maxDeletedKeys : 0;
-        for (const steps of [then, otherwise]) {
-          for (const step of steps) if (step.kind !== "range") cost += this.#costOfWrite(step);
-        }
-        return cost;
-      }
-      default:
-        return "key" in operation ? this.#costOfWrite(operation) : 0;
-    }
-  }
-
-  #costOfWrite({ key, value = "" }: { readonly key: string; readonly value?: Value | Utf8Text }): number {
-    const { store, clusterTimeMs } = this.#state;
-    if (store.collections.declaredBy(key) !== null) return this.#declaration();
+  ofWrite({ key, value = "" }: { readonly key: string; readonly value?: Value | Utf8Text }): number {
+    const { store, clusterTimeMs } = this.state;
+    if (store.collections.declaredBy(key) !== null) return this.ofDeclaration();
     const owner = store.collections.ownerOf(key);
     const isDeclaring = clusterTimeMs < this.#declaringUntilMs;
     if (owner === undefined && !isDeclaring) return 0;
@@ -71,8 +44,8 @@ export class WriteCosts {
     return floor + bytes / bytesPerCost + Math.min(entries, 2 * maxRecordEntries) / entriesPerCost;
   }
 
-  #declaration(): number {
-    this.#declaringUntilMs = this.#state.ttlNowMs + declarationMs;
+  ofDeclaration(): number {
+    this.#declaringUntilMs = this.state.ttlNowMs + declarationMs;
     return maxDeletedKeys;
   }
 }

@@ -68,6 +68,9 @@ export const connectWrite: OperationDefinition<ConnectWrite> = {
   since: 0,
   scope: "store",
   verb: "write to the Deno.openKv table",
+  cost: (_, { state: { table, ttlNowMs } }) => Math.min(table.expiryBatch, table.countExpired(ttlNowMs)),
+  claims: () => [],
+  isLong: () => false,
   fields: (io, it) => ({
     kind: "connectWrite",
     checks: io.list(it.checks, check, checks),

@@ -34,6 +34,9 @@ export const deletePrefix: OperationDefinition<DeletePrefix> = {
   scope: "prefix",
   verb: "delete the keys with prefix",
   names: "prefix",
+  cost: (it) => it.limit,
+  claims: ({ prefix }, claim) => claim.range("write", { prefix }),
+  isLong: () => true,
   fields: (io, it) => ({
     kind: "deletePrefix",
     prefix: io.text(it.prefix, prefix),

@@ -8,7 +8,7 @@ import { idempotencyMemory } from "../state/idempotency.ts";
 import type { Outcome } from "../state/store.ts";
 import { outcomeShape } from "../state/outcome_encoding.ts";
 import { idempotencyKeysSince, recordLimitsSince } from "../version.ts";
-import type { KvState, OperationDefinition } from "./operation.ts";
+import { cheapAndUnordered, type KvState, type OperationDefinition } from "./operation.ts";
 import type { IntegerLimits, TextLimits } from "../../raft/common/encoding/fields.ts";
 import { type ListLimits, OneOf } from "../../raft/common/encoding/shape.ts";
 import { fingerprintBytes, forgottenPerKey, recordOf } from "../../raft/rsm/service/idempotency.ts";
@@ -64,6 +64,9 @@ export function idempotentOf<Inner extends { readonly kind: string }>(
     since: idempotencyKeysSince,
     scope: "store",
     verb: "register the idempotency key",
+    cost: ({ operations: [inner] }, costs) => inner ? byKind.get(inner.kind)?.cost(inner, costs) ?? 0 : 0,
+    claims: ({ operations: [inner] }, claim) => inner ? byKind.get(inner.kind)?.claims(inner, claim) ?? [] : [],
+    isLong: ({ operations: [inner] }) => inner ? byKind.get(inner.kind)?.isLong(inner) ?? false : false,
     fields: (io, it) => ({
       kind: "idempotent",
       owner: io.text(it.owner, owner),
@@ -162,6 +165,7 @@ export const expireIdempotencyKeys: OperationDefinition<ExpireIdempotencyKeys> =
   scope: "store",
   leaderOnly: true,
   verb: "expire idempotency keys",
+  ...cheapAndUnordered,
   fields: (io, it) => ({ kind: "expireIdempotencyKeys", limit: io.integer(it.limit, limit) }),
   apply: ({ idempotency }, it, { clusterTimeMs }) => idempotency.forgetExpired(clusterTimeMs, it.limit),
 };

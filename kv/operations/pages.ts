@@ -7,7 +7,8 @@ import { type BorrowedEntry, valueForReply, valueOf } from "../state/entry.ts";
 import type { ReadableKeys } from "../state/live_keys.ts";
 import { endOfPrefix, type Value } from "../values.ts";
 import type { RangeAnswer, RangeEntry } from "./answers.ts";
-import { cursor, from, to } from "./operation.ts";
+import { hasExpiredKeys } from "./lifetime.ts";
+import { cursor, from, type KvState, to } from "./operation.ts";
 import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../raft/common/encoding/fields.ts";
 import type { Fields } from "../../raft/common/encoding/shape.ts";
 
@@ -19,6 +20,13 @@ export interface KeySelection {
   readonly from: string;
   /** The exclusive upper bound, or null if there is no upper bound. */
   readonly to: string | null;
+}
+
+/** Returns an upper bound on the number of expired keys that each range skips at a time. */
+export function skipBounds(state: KvState, ranges: readonly KeySelection[], atMs: number): number[] {
+  if (!hasExpiredKeys(state, atMs)) return [];
+  const expired = state.expiries.countExpired(atMs);
+  return ranges.map((range) => Math.min(expired, state.expiries.countIn(...boundsOf(range))));
 }
 
 /** Selects a page of a range. */

@@ -36,6 +36,8 @@ type IfPrefix<Item, Choice> = Item extends { readonly prefix: string } ? Choice 
 /** The definition of a query. `tests/kv/operations/definitions_test.ts` checks what the types cannot express. */
 export interface QueryDefinition<Item extends { readonly kind: string }, Answer extends KvAnswer = KvAnswer>
   extends Definition<Item>, Described {
+  /** A verb phrase for the query in error messages, such as "count the keys". */
+  readonly verb: string;
   /**
    * The data that the query reads. This decides which access tokens allow it, and how a sharded store routes it.
    * - "keys": the keys and locks in its fields whose limits are `key` or `lockName`. They select the shard.

@@ -6,7 +6,7 @@
  */
 import { maxStoreBytes } from "../limits.ts";
 import { countMemorySince, keepVersionsSince } from "../version.ts";
-import type { OperationDefinition } from "./operation.ts";
+import { cheapAndUnordered, type OperationDefinition } from "./operation.ts";
 import { type IntegerLimits, maxCounter } from "../../raft/common/encoding/fields.ts";
 
 const bytes: IntegerLimits = { name: "bytes", min: 1, max: maxStoreBytes };
@@ -26,6 +26,7 @@ export const setQuota: OperationDefinition<SetQuota> = {
   scope: "store",
   leaderOnly: true,
   verb: "set the quota",
+  ...cheapAndUnordered,
   fields: (io, it) => ({ kind: "setQuota", bytes: io.integer(it.bytes, bytes) }),
   apply({ store }, it) {
     store.setQuota(it.bytes);
@@ -49,6 +50,7 @@ export const countMemory: OperationDefinition<CountMemory> = {
   scope: "store",
   leaderOnly: true,
   verb: "make the quota count memory",
+  ...cheapAndUnordered,
   fields: () => ({ kind: "countMemory" }),
   apply({ store }) {
     store.countMemory();
@@ -76,6 +78,7 @@ export const keepVersions: OperationDefinition<KeepVersions> = {
   scope: "store",
   leaderOnly: true,
   verb: "enable monotonic key versions",
+  ...cheapAndUnordered,
   fields: (io, it) => ({ kind: "keepVersions", above: io.integer(it.above, above) }),
   apply({ store }, it) {
     store.keepVersions(it.above);

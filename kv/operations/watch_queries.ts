@@ -28,6 +28,7 @@ export interface WatchQuery extends WatchSelection, WatchPosition {
 export const watch: QueryDefinition<WatchQuery> = {
   kind: "watch",
   code: 7,
+  verb: "watch",
   scope: (it) => [it.key],
   expiresWith: "nothing",
   isLong: false,

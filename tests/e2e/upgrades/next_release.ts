@@ -13,7 +13,7 @@ const root = new URL("../../../", import.meta.url);
  * needs a longer CBOR header than the codes of the existing operations.
  */
 const operation = `
-import { key, type OperationDefinition } from "./operation.ts";
+import { key, type OperationDefinition, writesItsKey } from "./operation.ts";
 
 export interface Greet { readonly kind: "greet"; readonly key: string }
 
@@ -22,6 +22,7 @@ export const greet: OperationDefinition<Greet> = {
   code: 1000,
   since: ${currentVersion + 1},
   scope: "keys",
+  ...writesItsKey,
   fields: (io, it) => ({ kind: "greet", key: io.text(it.key, key) }),
   apply: ({ store }, it) => store.put(it.key, "hello"),
 };
