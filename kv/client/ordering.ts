@@ -18,8 +18,8 @@ import type { CallOrder } from "../../raft/rsm/service/client/order/call_order.t
 import { type Access, Claim } from "../../raft/rsm/service/client/order/claims.ts";
 import type { Ordering } from "../../raft/rsm/service/client/order/gate.ts";
 
-/** The proxies of one batch then keep about a megabyte in the session, which has at least four. */
-const maxProxiedLength = 16 * 1024;
+/** The read commands of one batch then keep about a megabyte in the session, which has at least four. */
+const maxReadCommandLength = 16 * 1024;
 
 /** See {@link withFewRanges}. */
 const maxRangeClaims = 128;
@@ -35,14 +35,14 @@ export function orderingOf(order: CallOrder, shard: number): Ordering<Operation 
         : claimsOfQuery(item as KvQuery, kind === "stale", claim),
     // The caller may change an array of bytes after the call.
     sizeOfPut: (item) => isPlainPut(item) && typeof item.value === "string" ? item.value.length : null,
-    canRide: ({ kind }) => kind === "get",
-    proxyOf: (get): Operation => {
+    canPiggyback: ({ kind }) => kind === "get",
+    readCommandOf: (get): Operation => {
       const then = [get as Extract<KvQuery, { kind: "get" }>];
       return { kind: "txn", comparisons: [], then, else: [], hasFallback: false };
     },
-    isSmall: (answer) => (answer as ReadResult).value.length <= maxProxiedLength,
-    answerAfter: (host, outcome) =>
-      host.kind === "get" ? copyOf(outcome as ReadResult) : answerAfter(host as Operation, outcome as Outcome),
+    isSmall: (answer) => (answer as ReadResult).value.length <= maxReadCommandLength,
+    answerAfter: (carrier, outcome) =>
+      carrier.kind === "get" ? copyOf(outcome as ReadResult) : answerAfter(carrier as Operation, outcome as Outcome),
   };
 }
 
@@ -57,7 +57,7 @@ function answerAfter(command: Operation, outcome: Outcome): ReadResult | null {
   return read?.kind === "get" ? copyOf(read) : null;
 }
 
-/** Several gets may ride on one host, and each caller owns its bytes. */
+/** Several gets may piggyback on one carrier, and each caller owns its bytes. */
 function copyOf({ value, version }: ReadResult): ReadResult {
   return { value: copyOfValue(value), version };
 }

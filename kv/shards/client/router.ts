@@ -19,7 +19,7 @@ import { replacementOf, supersedes } from "../store_identity.ts";
 import { CborError } from "../../../raft/common/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 import { Backoff } from "../../../raft/common/ports/clock.ts";
-import { GroupLink } from "../../../raft/rsm/service/client/channels/group_link.ts";
+import { GroupLink } from "../../../raft/rsm/service/client/channels/channel.ts";
 import { type ClientSettings, type Connect, noticeMs } from "../../../raft/rsm/service/client/contracts/options.ts";
 import { KnownMembers } from "../../../raft/rsm/service/client/servers/server_choice.ts";
 import type { Refusal } from "../../../raft/wire/reply.ts";

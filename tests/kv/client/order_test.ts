@@ -244,7 +244,7 @@ for (const [kind, withStore] of Object.entries(stores)) {
       assertEquals(puts.trips, 1);
     }));
 
-  Deno.test(`${kind}: gets that ride on an aborted get are answered, and a later put does not pass them`, () =>
+  Deno.test(`${kind}: gets that piggyback on an aborted get are answered, and no later put overtakes them`, () =>
     withStore(1, async ({ newClerk }) => {
       await using clerk = newClerk();
       await clerk.put("key", "old");

@@ -14,7 +14,7 @@ import type { Consistency } from "../../../machine/replicated_state_machine.ts";
 import type { RefusalCode } from "../../../../common/encoding/wire_messages.ts";
 import { CallError, type CallErrorReason, withRefusal } from "../contracts/call_error.ts";
 import { clientLimits } from "../contracts/options.ts";
-import type { PollSearch } from "./poll_search.ts";
+import type { PollRefusals } from "./poll_refusals.ts";
 
 /** A call's position among the other calls on its keys; see `../order/call_order.ts`. */
 export interface OrderedCall {
@@ -63,7 +63,7 @@ export class Call implements Linked<Call> {
   /** Which server last refused the call, and why; empty if no server has. */
   lastRefusal = "";
   /** The servers that could not serve this long-poll query, if any. */
-  search: PollSearch | null = null;
+  refusals: PollRefusals | null = null;
   #settle: ((outcome: unknown, isRepeated: boolean) => void) | null;
 
   /** `settle` is called once, with a result or an error. */

@@ -8,16 +8,16 @@
  */
 import type { Clock, Timer } from "../../../../common/ports/clock.ts";
 import type { Batch } from "../calls/calls.ts";
-import type { Homing } from "./homing.ts";
+import type { ServerProbe } from "./server_probe.ts";
 import type { LinkState } from "./link_state.ts";
 
 /** What this module needs of a `Channel`. */
 export interface OwnWritesOwner<Link> {
-  readonly homing: Homing;
+  readonly probe: ServerProbe;
   readonly clock: Clock;
   /** Called when reads that had to wait can be sent. */
   readonly onReady: () => void;
-  /** Called for a server that cannot confirm that it is current. */
+  /** Called for a server that cannot confirm that it is up to date. */
   readonly onCutOff: (link: Link) => void;
 }
 
@@ -27,10 +27,10 @@ export class OwnWrites<Link extends LinkState> {
   /** The number of batches of commands that were answered. */
   #writes = 0;
   /** The member id of a server that has them all; null before the first write. */
-  #currentId: string | null = null;
+  #upToDateId: string | null = null;
   /** When reads began to wait, in monotonic milliseconds; null if none has since a leader's last answer. */
   #waitingSinceMs: number | null = null;
-  /** The link that is being asked whether its server is current. */
+  /** The link that is being asked whether its server is up to date. */
   #asked: Link | null = null;
   #timer: { readonly timer: Timer; readonly dueMs: number } | null = null;
 
@@ -43,12 +43,12 @@ export class OwnWrites<Link extends LinkState> {
     if (batch.needsLeader) this.#waitingSinceMs = null;
     if (batch.kind !== "commands") return;
     this.#writes++;
-    this.#currentId = link.client.server.nodeId;
+    this.#upToDateId = link.client.server.nodeId;
   }
 
   /** Whether the server of `link` is known to have all writes. */
   areAt(link: Link): boolean {
-    return this.#currentId === null || this.#currentId === link.client.server.nodeId;
+    return this.#upToDateId === null || this.#upToDateId === link.client.server.nodeId;
   }
 
   /** Whether a batch of stale reads must wait for the server of `link`: at most `limitMs`, and half of its time. */
@@ -75,10 +75,10 @@ export class OwnWrites<Link extends LinkState> {
     if (this.#asked === link) return;
     this.#asked = link;
     const writes = this.#writes;
-    const isCurrent = await this.#owner.homing.isCurrent(link.client);
+    const isUpToDate = await this.#owner.probe.isUpToDate(link.client);
     if (this.#asked === link) this.#asked = null;
-    if (!isCurrent) return this.#owner.onCutOff(link);
-    if (writes === this.#writes) this.#currentId = link.client.server.nodeId;
+    if (!isUpToDate) return this.#owner.onCutOff(link);
+    if (writes === this.#writes) this.#upToDateId = link.client.server.nodeId;
     this.#waitingSinceMs = null;
     this.#release();
   }

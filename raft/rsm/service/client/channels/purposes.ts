@@ -27,7 +27,7 @@ export const purposes: Readonly<Record<Purpose, PurposeRules>> = {
   leaderPolls: { needsLeader: true, reportsWaiting: false, followsCalls: true },
 };
 
-/** The leader has each change first. But polls stay at home, or spread over all servers unless shards do that. */
+/** The leader has each change first. But polls stay nearby, or spread over all servers unless shards do that. */
 export function prefersLeader(rules: PurposeRules, members: KnownMembers): boolean {
   if (rules.needsLeader) return true;
   return members.isComplete && !members.isEmbedded;

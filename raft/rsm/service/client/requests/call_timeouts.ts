@@ -48,12 +48,12 @@ export class CallTimeouts {
     const { batch } = call;
     this.#pending.flows[batch.lane].ranOutOfTime(call, nowMs);
     if (this.#isLateFromOverload(call, nowMs)) return this.shed(call, nowMs);
-    if (call.search !== null) {
+    if (call.refusals !== null) {
       // Some servers have refused this long-poll query. But the current server may have accepted the query, and may
       // still be waiting for an answer to become available. In that case, extend the deadline past the query's wait
       // time.
       if (batch.isInFlight && nowMs < batch.dueMs) return this.setRefusalDeadline(call, batch.dueMs);
-      return call.settle(call.search.last);
+      return call.settle(call.refusals.last);
     }
     const { channel } = this.#route;
     const cause = this.#settings.unavailableReason?.() || call.lastRefusal ||

@@ -13,7 +13,7 @@ import { RpcConnectError } from "../../../../wire/rpc_client.ts";
 import type { KnownMembers } from "./server_choice.ts";
 
 /** The foreign servers that one search for the leader has met. */
-export class Replacement {
+export class ReplacementDetector {
   readonly #members: KnownMembers;
   /** Their handshakes, by address. */
   readonly #foreign = new Map<string, HelloReply>();

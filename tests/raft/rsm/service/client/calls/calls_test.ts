@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { Batch, Call } from "../../../../../../raft/rsm/service/client/calls/calls.ts";
-import { ClientSession } from "../../../../../../raft/rsm/service/client/session/client_session.ts";
+import { ClientSession } from "../../../../../../raft/rsm/service/client/session/session_manager.ts";
 
 /** Creates a batch with one command for each of the given bytes. */
 function batchOf(...bytes: number[]): Batch {

@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { AdaptiveTimeout } from "../../../../../../raft/rsm/service/client/channels/silence.ts";
+import { AdaptiveTimeout } from "../../../../../../raft/rsm/service/client/channels/failure_detector.ts";
 
 Deno.test("timeout: stays at the minimum after fast answers, rises to twice the latency of a slow answer, and then decays", () => {
   const timeout = new AdaptiveTimeout(2_000);

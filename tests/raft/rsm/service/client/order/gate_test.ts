@@ -195,7 +195,7 @@ test("a get between puts is answered although the store is full", async (cluster
   assertEquals(await cluster.after(1, calls), ["storeFull", "0", "storeFull", "0", undefined, "1"]);
 });
 
-/** Appends the digits to "k", and reads it after each. From the second on, the gets have proxies. */
+/** Appends the digits to "k", and reads it after each. From the second on, the gets have read commands. */
 const appendAndGet = (clerk: Clerk, digits = "123"): Promise<unknown[]> =>
   outcomesOf(...[...digits].flatMap((digit) => [clerk.append("k", digit), clerk.get("k")]));
 const proxiesIn = (seen: Seen): number => operationsIn(seen).filter((item) => item?.kind === "txn").length;
@@ -207,7 +207,7 @@ test("the gets between appends travel in their batch", async (cluster, clerk) =>
   assertEquals(cluster.seen.map(proxiesIn), [0, 0, 2]);
 });
 
-test("gets share a proxy, but not its bytes", async (cluster, clerk) => {
+test("gets share a read command, but not its bytes", async (cluster, clerk) => {
   const put = (byte: number) => clerk.put("k", Uint8Array.of(byte));
   const get = () => clerk.getBytes("k");
   const [, , , first, second] = await Promise.all([put(1), get(), put(2), get(), get(), put(3)]);
@@ -221,23 +221,26 @@ test("a large value is not read through the session", async (cluster, clerk) => 
   assertEquals([(results.at(-1) as string).slice(-4), cluster.seen.some(hasProxy)], ["x123", false]);
 });
 
-test("a proxy keeps its place in a split batch", async (cluster, clerk) => {
+test("a read command keeps its place in a split batch", async (cluster, clerk) => {
   script(cluster, hasProxy, refuse("badRequest"), refuse("overloaded"));
   assertEquals(await cluster.after(1_000, appendAndGet(clerk)), appended);
 });
 
-test("a shared proxy keeps its place in a split batch after its first get is aborted", async (cluster, clerk) => {
-  const controller = new AbortController();
-  script(cluster, hasProxy, { ...refuse("badRequest"), delayMs: 100 } as Action);
-  const split = cluster.script;
-  const isLoneAppend = (seen: Seen) => operationsIn(seen).length === 1 && !hasProxy(seen);
-  cluster.script = (seen) => isLoneAppend(seen) ? { kind: "serveAfter", delayMs: 10 } : split(seen);
-  const first = appendAndGet(clerk, "1");
-  const later = outcomesOf(clerk.append("k", "2"), clerk.get("k", { signal: controller.signal }), clerk.get("k"));
-  await cluster.after(50, first);
-  controller.abort();
-  assertEquals(await cluster.after(1_000, later), [undefined, "aborted", "012"]);
-});
+test(
+  "a shared read command keeps its place in a split batch after its first get is aborted",
+  async (cluster, clerk) => {
+    const controller = new AbortController();
+    script(cluster, hasProxy, { ...refuse("badRequest"), delayMs: 100 } as Action);
+    const split = cluster.script;
+    const isLoneAppend = (seen: Seen) => operationsIn(seen).length === 1 && !hasProxy(seen);
+    cluster.script = (seen) => isLoneAppend(seen) ? { kind: "serveAfter", delayMs: 10 } : split(seen);
+    const first = appendAndGet(clerk, "1");
+    const later = outcomesOf(clerk.append("k", "2"), clerk.get("k", { signal: controller.signal }), clerk.get("k"));
+    await cluster.after(50, first);
+    controller.abort();
+    assertEquals(await cluster.after(1_000, later), [undefined, "aborted", "012"]);
+  },
+);
 
 test("without sessions, a get sees no later write although a batch runs twice", async (cluster) => {
   await using clerk = cluster.clerk({ sessions: false });
@@ -247,12 +250,12 @@ test("without sessions, a get sees no later write although a batch runs twice", 
   assertEquals(await cluster.after(1_000, calls), [undefined, "1", undefined, "2", undefined]);
 });
 
-test("a get whose proxy is refused fails rather than see a later write", async (cluster, clerk) => {
+test("a get whose read command is refused fails rather than see a later write", async (cluster, clerk) => {
   script(cluster, hasProxy, refuse("badRequest"), refuse("badRequest"), refuse("badRequest"));
   assertEquals(await cluster.after(1_000, appendAndGet(clerk)), appended.with(3, "timeout"));
 });
 
-test("a get with a proxy is answered although the disk is full", async (cluster, clerk) => {
+test("a get with a read command is answered although the disk is full", async (cluster, clerk) => {
   cluster.script = (seen) => isWrite(seen) && cluster.value("k") === "01" ? refuse("diskFull") : serve;
   const results = await cluster.after(2_000, appendAndGet(clerk));
   assertEquals(results, [undefined, "01", "diskFull", "01", "diskFull", "01"]);

@@ -1,8 +1,8 @@
 /**
- * Decides when stale reads and long polls leave a server, and when they return to the client's *home*
- * (`KnownMembers.home`).
+ * Probes servers, to decide when stale reads and long polls leave one, and when they return to a nearby one
+ * (`KnownMembers.nearby`).
  *
- * A server is *current* if it answers a linearizable read. A client only moves to a server that has just done so. In a
+ * A server is up to date if it answers a linearizable read. A client only moves to a server that has just done so. In a
  * region that is cut off, no server does, and stale reads stay where they are. Answers drive all checks, so an idle
  * client makes none.
  *
@@ -10,23 +10,30 @@
  */
 import type { CborValue } from "../../../../common/encoding/cbor_value.ts";
 import type { Timer } from "../../../../common/ports/clock.ts";
-import type { BodyWriter } from "../../../../wire/rpc.ts";
+import { type Reply, replyReader } from "../../../../wire/reply.ts";
+import type { BodyReader, BodyWriter } from "../../../../wire/rpc.ts";
+import { readRequest } from "../../protocol.ts";
 import type { Connector } from "../servers/connector.ts";
 import type { LinkState } from "./link_state.ts";
 import type { ClientSettings, ServerConnection } from "../contracts/options.ts";
 import type { KnownMembers, ServerList } from "../servers/server_choice.ts";
-import { emptyRead, readAnyReply } from "./silence.ts";
 
-/** How often a server that answers stale reads is asked to show that it is current, in milliseconds. */
+/** A server answers this request once it is in contact with a leader. */
+export const emptyRead: BodyWriter = readRequest("linearizable", 0, new Uint8Array());
+
+/** Reads a reply of which only the kind matters. */
+export const readAnyReply: BodyReader<Reply<unknown>> = replyReader((reader) => reader.skip());
+
+/** How often a server that answers stale reads is asked to show that it is up to date, in milliseconds. */
 const checkMs = 2_000;
 /** A server that has failed to do so for this many milliseconds is stuck. An election takes less. */
 const stuckMs = 3_000;
 /** The same after an idle poll, which may itself have hidden the fault for five seconds. */
 const stuckAfterPollMs = 1_500;
-/** How often a client that is away tries its home, in milliseconds. */
+/** How often a client that uses a distant server tries a nearby one, in milliseconds. */
 const returnMs = 5_000;
 
-/** What this module needs of a `ChannelGroup`. */
+/** What this module needs of a `GroupLink`. */
 interface Group {
   readonly members: KnownMembers;
   readonly wrap: (request: BodyWriter) => CborValue | BodyWriter;
@@ -37,23 +44,23 @@ interface Watched {
   readonly link: LinkState;
   checkedMs: number;
   /** Whether no check has succeeded since `checkedMs`. */
-  isDoubted: boolean;
+  isSuspect: boolean;
   /** Runs from the first check that has not succeeded. */
-  doubt: Timer | null;
+  stuckTimer: Timer | null;
 }
 
 /** Receives a new connection, and must close it in the end. */
 type OnOpened = (address: string, client: ServerConnection) => void;
 
 /** Probes servers for one channel, one at a time. Times are in monotonic milliseconds. */
-export class Homing {
+export class ServerProbe {
   readonly #group: Group;
   readonly #settings: ClientSettings;
   readonly #servers: ServerList;
   readonly #connector: Connector;
-  #probe: { readonly abort: AbortController; readonly ended: Promise<void> } | null = null;
+  #running: { readonly abort: AbortController; readonly ended: Promise<void> } | null = null;
   #returnAtMs = -Infinity;
-  /** How often home was tried. It selects the address, and the IP address of a host name. */
+  /** How often a nearby server was tried. It selects the address, and the IP address of a host name. */
   #returns = 0;
   #watched: Watched | null = null;
   #pollCheckedMs = -Infinity;
@@ -66,22 +73,22 @@ export class Homing {
     this.#connector = connector;
   }
 
-  /** Whether home has neither been tried nor failed. */
+  /** Whether no nearby server has been tried or has failed. */
   get isUntried(): boolean {
     return this.#returnAtMs === -Infinity;
   }
 
-  /** Stays away from home for at least `delayMs`. */
+  /** Tries no nearby server for at least `delayMs`. */
   postpone(delayMs: number = returnMs): void {
     this.#returnAtMs = Math.max(this.#returnAtMs, this.#settings.clock.monotonicMs() + delayMs);
   }
 
-  /** Connects to a home server, if another attempt is due. */
-  tryHome(nowMs: number, need: "current" | "reachable", onOpened: OnOpened): void {
+  /** Connects to a nearby server, if another attempt is due. */
+  tryNearby(nowMs: number, need: "upToDate" | "reachable", onOpened: OnOpened): void {
     if (nowMs < this.#returnAtMs) return;
     this.postpone();
-    const { home } = this.#group.members;
-    this.#start(home[this.#returns % home.length] ?? null, need, onOpened);
+    const { nearby } = this.#group.members;
+    this.#start(nearby[this.#returns % nearby.length] ?? null, need, onOpened);
     this.#returns++;
   }
 
@@ -92,26 +99,26 @@ export class Homing {
       nodeId = client.server.nodeId;
       client.close("the probe has ended");
     });
-    await this.#probe?.ended;
+    await this.#running?.ended;
     return nodeId;
   }
 
-  /** Records an answer to a stale read. If its server is stuck, calls `onStuck` with the address of a current one. */
+  /** Records an answer to a stale read. If its server is stuck, calls `onStuck` with the address of one that is up to date. */
   afterStaleRead(link: LinkState, nowMs: number, onStuck: (other: string) => void): void {
     if (this.#watched?.link !== link) {
-      this.#watched?.doubt?.cancel();
-      this.#watched = { link, checkedMs: nowMs, isDoubted: false, doubt: null };
+      this.#watched?.stuckTimer?.cancel();
+      this.#watched = { link, checkedMs: nowMs, isSuspect: false, stuckTimer: null };
     }
     const watched = this.#watched;
     if (this.#isClosed || nowMs - watched.checkedMs < checkMs) return;
     watched.checkedMs = nowMs;
-    watched.isDoubted = true;
+    watched.isSuspect = true;
     // The next read may be far off, and should already go to another server.
-    watched.doubt ??= this.#settings.clock.after(stuckMs, () => {
-      watched.doubt = null;
+    watched.stuckTimer ??= this.#settings.clock.after(stuckMs, () => {
+      watched.stuckTimer = null;
       // The earlier checks may have failed in an election.
       void this.#check(watched);
-      this.#findOther(link, () => watched.isDoubted, onStuck);
+      this.#findOther(link, () => watched.isSuspect, onStuck);
     });
     void this.#check(watched);
   }
@@ -127,7 +134,7 @@ export class Homing {
     let isAnswered = false;
     const isSilent = (): boolean => !isAnswered && link.client.progressBytes === progressBytes;
     const timer = this.#settings.clock.after(stuckAfterPollMs, () => this.#findOther(link, isSilent, onStuck));
-    void this.isCurrent(link.client).then(() => {
+    void this.isUpToDate(link.client).then(() => {
       isAnswered = true;
       timer.cancel();
     });
@@ -136,20 +143,20 @@ export class Homing {
   /** Aborts the probe, and starts no more. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#watched?.doubt?.cancel();
-    this.#probe?.abort.abort(new Error("the client was closed"));
-    await this.#probe?.ended;
+    this.#watched?.stuckTimer?.cancel();
+    this.#running?.abort.abort(new Error("the client was closed"));
+    await this.#running?.ended;
   }
 
   async #check(watched: Watched): Promise<void> {
-    if (!await this.isCurrent(watched.link.client)) return;
-    watched.isDoubted = false;
-    watched.doubt?.cancel();
-    watched.doubt = null;
+    if (!await this.isUpToDate(watched.link.client)) return;
+    watched.isSuspect = false;
+    watched.stuckTimer?.cancel();
+    watched.stuckTimer = null;
   }
 
   #findOther(link: LinkState, isStillStuck: () => boolean, onFound: (other: string) => void): void {
-    this.#start(this.#servers.nextOther(link.address), "current", (other, client) => {
+    this.#start(this.#servers.nextOther(link.address), "upToDate", (other, client) => {
       client.close("the probe has ended");
       if (!isStillStuck()) return;
       this.postpone();
@@ -157,33 +164,33 @@ export class Homing {
     });
   }
 
-  #start(address: string | null, need: "current" | "reachable", onOpened: OnOpened): void {
-    if (address === null || this.#probe !== null || this.#isClosed) return;
+  #start(address: string | null, need: "upToDate" | "reachable", onOpened: OnOpened): void {
+    if (address === null || this.#running !== null || this.#isClosed) return;
     const { clock, attemptTimeoutMs } = this.#settings;
     const abort = new AbortController();
     // One attempt for the dial, and one for the read.
     const timer = clock.after(2 * attemptTimeoutMs, () => abort.abort(new Error("the probe has timed out")));
     const ended = this.#open(address, need, abort.signal, onOpened).finally(() => {
       timer.cancel();
-      this.#probe = null;
+      this.#running = null;
     });
-    this.#probe = { abort, ended };
+    this.#running = { abort, ended };
   }
 
-  async #open(address: string, need: "current" | "reachable", signal: AbortSignal, onOpened: OnOpened): Promise<void> {
+  async #open(address: string, need: "upToDate" | "reachable", signal: AbortSignal, onOpened: OnOpened): Promise<void> {
     const attempt = { firstIp: this.#returns, signal, onClosed(): void {} };
     const client = await this.#connector.open(address, attempt).catch(() => null);
     if (client === null) return;
     const close = (): void => client.close("the probe has ended");
     if (signal.aborted) return close();
     signal.addEventListener("abort", close);
-    const isUsable = need === "reachable" || await this.isCurrent(client);
+    const isUsable = need === "reachable" || await this.isUpToDate(client);
     if (isUsable && client.isOpen) onOpened(address, client);
     else close();
   }
 
   /** Returns whether the server answers a linearizable read. */
-  isCurrent(client: ServerConnection): Promise<boolean> {
+  isUpToDate(client: ServerConnection): Promise<boolean> {
     return new Promise((resolve) => {
       client.call(this.#group.wrap(emptyRead), (outcome) => {
         // A shard group says "elsewhere" only after it has confirmed the read.

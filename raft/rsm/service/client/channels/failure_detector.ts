@@ -1,33 +1,25 @@
 /**
- * Detects a silent server. When a host crashes, the connections to it stay open, but no replies arrive. The client first
- * asks another server who the leader is, and disconnects if there is a new one, or if the silence lasts.
+ * Detects a failed server. When a host crashes, the connections to it stay open, but no replies arrive. The client first
+ * asks another server who the leader is, and disconnects if there is a new one, or if no reply arrives in time.
  *
  * That question costs a connection. If a thousand clients asked it after a short stall, they would cause the next one.
- * So the clients of a busy server ask later, each at another time (`crowding.ts`).
+ * So the clients of a busy server ask later, each at another time ({@link FailoverJitter}).
  *
  * @module
  */
 import { nameOf } from "../../../../core/types.ts";
 import type { CborValue } from "../../../../common/encoding/cbor_value.ts";
 import { slowestBytesPerMs } from "../../../../node/contracts/timing.ts";
-import { type Reply, replyReader } from "../../../../wire/reply.ts";
-import type { BodyReader, BodyWriter } from "../../../../wire/rpc.ts";
-import { readRequest } from "../../protocol.ts";
+import type { BodyWriter } from "../../../../wire/rpc.ts";
 import { askStatus } from "../../../../server/status.ts";
 import type { LinkState } from "./link_state.ts";
 import type { RelayChoice } from "./relay_choice.ts";
+import { emptyRead } from "./server_probe.ts";
 import type { WaitReport } from "./wait_report.ts";
 import { askTimeoutMs } from "../servers/connector.ts";
-import { Crowding } from "./crowding.ts";
 import type { ClientSettings } from "../contracts/options.ts";
 import type { ServerList } from "../servers/server_choice.ts";
 import { timeoutScanMs } from "../calls/timeout_scanner.ts";
-
-/** A server answers this request once it is in contact with a leader. */
-export const emptyRead: BodyWriter = readRequest("linearizable", 0, new Uint8Array());
-
-/** Reads a reply of which only the kind matters. */
-export const readAnyReply: BodyReader<Reply<unknown>> = replyReader((reader) => reader.skip());
 
 /**
  * The client disconnects from a completely silent server after `AdaptiveTimeout.disconnectMs`. If a server keeps
@@ -51,9 +43,9 @@ interface WatchedChannel {
 }
 
 /** Watches the connections of one channel. */
-export class SilenceDetector {
+export class FailureDetector {
   readonly timeout: AdaptiveTimeout;
-  readonly crowding: Crowding;
+  readonly jitter: FailoverJitter;
   readonly #channel: WatchedChannel;
   readonly #settings: ClientSettings;
   readonly #servers: ServerList;
@@ -65,9 +57,9 @@ export class SilenceDetector {
   /** When it last ran after a gap, in monotonic milliseconds. */
   #resumedMs = 0;
 
-  /** `jitter` is a random number from 0 to 1. */
-  constructor(channel: WatchedChannel, settings: ClientSettings, servers: ServerList, jitter: number) {
-    this.crowding = new Crowding(jitter);
+  /** `random` is a random number from 0 to 1. */
+  constructor(channel: WatchedChannel, settings: ClientSettings, servers: ServerList, random: number) {
+    this.jitter = new FailoverJitter(random);
     this.timeout = new AdaptiveTimeout(settings.attemptTimeoutMs);
     this.#channel = channel;
     this.#settings = settings;
@@ -93,14 +85,14 @@ export class SilenceDetector {
       const silentMs = Math.min(lateMs, nowMs - Math.max(link.lastProgressMs, link.lastBytesMs));
       // Any server can answer a long-poll query, but only a leader's failure is known to the others.
       const isLeader = oldest.kind !== "wait" || link.address === this.#channel.group.leader;
-      if (isLeader && isOnTime) this.#suspect(link, silentMs, nowMs);
+      if (isLeader && isOnTime) this.#suspectServer(link, silentMs, nowMs);
       const limitMs = this.timeout.disconnectMs(nowMs, link.inFlightBytes);
       if (silentMs < limitMs && lateMs < silencesPerAnswer * limitMs) continue;
       this.#channel.waiting.set("noReply", link.address, `no answer for ${Math.round(lateMs)} ms`);
       this.timeout.recordDisconnect();
       // A stuck server still accepts connections, and each further poll there would be lost for its whole wait time.
       if (oldest.kind === "wait") this.#servers.failed(link.address, lateMs);
-      if (link === this.#channel.current && silentMs >= limitMs) this.#doubtPath(link, silentMs);
+      if (link === this.#channel.current && silentMs >= limitMs) this.#suspectPath(link, silentMs);
       link.isConfirmed = false;
       link.client.close(`no answer for ${Math.round(limitMs)} ms`);
     }
@@ -109,7 +101,7 @@ export class SilenceDetector {
   /** Records an answer of the current server. `tookMs` is 0 if it was not expected at once. */
   answered(address: string, tookMs: number, nowMs: number): void {
     this.timeout.answered(tookMs, nowMs);
-    if (tookMs > 0) this.crowding.answered(address, tookMs);
+    if (tookMs > 0) this.jitter.answered(address, tookMs);
   }
 
   /** Aborts the request to another server. */
@@ -119,7 +111,7 @@ export class SilenceDetector {
   }
 
   /** If the silent leader has served another server meanwhile, the fault may be in the path. The next dial tells. */
-  #doubtPath(link: LinkState, silentMs: number): void {
+  #suspectPath(link: LinkState, silentMs: number): void {
     const hint = this.#channel.group.relays.fellSilent(link, silentMs);
     if (hint === null) return;
     if (link.relayedTo !== null) this.#servers.failed(link.address, silentMs);
@@ -130,10 +122,10 @@ export class SilenceDetector {
    * Handles a server that has been silent for `silentMs`. Asks another server who the leader is. If the leader has
    * changed, connects to the new leader.
    */
-  #suspect(link: LinkState, silentMs: number, nowMs: number): void {
+  #suspectServer(link: LinkState, silentMs: number, nowMs: number): void {
     const { server } = link.client;
     if (link !== this.#channel.current) return;
-    if (silentMs < Math.max(this.timeout.suspicionMs(nowMs), minSuspicionMs + this.crowding.delayMs)) return;
+    if (silentMs < Math.max(this.timeout.suspicionMs(nowMs), minSuspicionMs + this.jitter.delayMs)) return;
     // A server that has just completed a handshake is alive, and probably holds the request until an election is over.
     if (!link.isConfirmed && nowMs - link.openedMs < this.#settings.attemptTimeoutMs / 2) return;
     this.#asking ??= this.#askAnother(link, nameOf(server.nodeId), silentMs).finally(() => {
@@ -257,5 +249,53 @@ export class AdaptiveTimeout {
   /** Records that a connection was closed because its server was silent. */
   recordDisconnect(): void {
     this.#disconnects++;
+  }
+}
+
+/** Fewer clients cause no stall by asking for the leader, which costs about 3 ms each. */
+const minClients = 32;
+/** An answer counts with at most this many milliseconds of queueing, so that one stall does not look like load. */
+const maxQueueingMs = 100;
+/** Latencies vary by this many milliseconds without any load. */
+const noiseMs = 10;
+/** The weight of the latest answer in the moving average, as for TCP's round-trip time. */
+const latestWeight = 1 / 8;
+/** The range of the delay, in queueing times. A request may queue both before and after a stall. */
+const minFactor = 3;
+const maxFactor = 8;
+
+/**
+ * How much longer than a lone client this one waits before it suspects its server.
+ *
+ * It estimates from the client's own latencies whether the server has many busy clients. Requests queue at such a
+ * server, so they take longer than the fastest one did. A long route or a slow disk delays all requests alike. An uneven
+ * disk, or the client's own requests, cause queueing too. The server's number of clients rules that out, once a refresh
+ * of the members has reported it.
+ */
+export class FailoverJitter {
+  /** The number of clients that the server last reported. */
+  clients = Infinity;
+  readonly #factor: number;
+  /** The server that `#fastestMs` was measured with. The next one may be farther away. */
+  #address = "";
+  #fastestMs = Infinity;
+  #queueingMs = 0;
+
+  /** `random`, from 0 to 1, is the client's place in the range. */
+  constructor(random: number) {
+    this.#factor = minFactor + random * (maxFactor - minFactor);
+  }
+
+  /** From 0 to 800 milliseconds. */
+  get delayMs(): number {
+    return this.clients < minClients || this.#queueingMs < noiseMs ? 0 : this.#factor * this.#queueingMs;
+  }
+
+  /** Records an answer from `address` that took `tookMs`. */
+  answered(address: string, tookMs: number): void {
+    this.#fastestMs = address === this.#address ? Math.min(this.#fastestMs, tookMs) : tookMs;
+    this.#address = address;
+    const queuedMs = Math.min(tookMs - this.#fastestMs, maxQueueingMs);
+    this.#queueingMs += latestWeight * (queuedMs - this.#queueingMs);
   }
 }

@@ -6,7 +6,7 @@
  */
 
 /** The servers that have refused one long-poll query. */
-export class PollSearch {
+export class PollRefusals {
   /** The answer or error of the last refusal. */
   last: unknown;
   readonly #servers = new Set<string>();

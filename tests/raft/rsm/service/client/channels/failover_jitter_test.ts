@@ -1,24 +1,24 @@
 /** How much later the client of a busy server suspects it. */
 import { assertEquals } from "@std/assert";
-import { Crowding } from "../../../../../../raft/rsm/service/client/channels/crowding.ts";
+import { FailoverJitter } from "../../../../../../raft/rsm/service/client/channels/failure_detector.ts";
 
 /** Returns the delays of the earliest and the latest client. */
 function delaysAfter(...latenciesMs: number[]): number[] {
-  return [0, 1].map((jitter) => {
-    const crowding = new Crowding(jitter);
-    for (const tookMs of latenciesMs) crowding.answered("n1", tookMs);
-    return Math.round(crowding.delayMs);
+  return [0, 1].map((random) => {
+    const jitter = new FailoverJitter(random);
+    for (const tookMs of latenciesMs) jitter.answered("n1", tookMs);
+    return Math.round(jitter.delayMs);
   });
 }
 
 const steady = (tookMs: number): number[] => Array(100).fill(tookMs);
 
-Deno.test("crowding: lasting queues delay and spread the suspicion, up to a limit", () => {
+Deno.test("failover jitter: lasting queues delay and spread the suspicion, up to a limit", () => {
   assertEquals(delaysAfter(1, ...steady(51)), [150, 400]);
   assertEquals(delaysAfter(1, ...steady(5_000)), [300, 800]);
 });
 
-Deno.test("crowding: a long route or a past crowd adds nothing, and one stall little", () => {
+Deno.test("failover jitter: a long route or past load adds nothing, and one stall little", () => {
   assertEquals(delaysAfter(...steady(300)), [0, 0]);
   assertEquals(delaysAfter(1, ...steady(100), ...steady(1)), [0, 0]);
   assertEquals(delaysAfter(1, ...steady(10)), [0, 0]);
