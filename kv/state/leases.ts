@@ -3,7 +3,7 @@
  *
  * The table is a deterministic function of the log. A lease's id is the sequence number of the command that granted it.
  * Expiry is measured in cluster time, the timestamp that log entries carry. Once a lease has expired, it cannot be
- * renewed, and the leader proposes `expireLeases` to delete its keys (see `kv/server/leader_tasks.ts`). One command
+ * renewed, and the leader proposes `expireLeases` to delete its keys (see `kv/server/lease_expirer.ts`). One command
  * deletes at most `maxDeletedKeys` keys. A lease cannot have more keys than that, so all its keys are deleted
  * atomically.
  *

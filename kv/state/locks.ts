@@ -13,7 +13,7 @@
  * 4. **Waiters have leases.** An expired waiter is skipped, and cannot be renewed. Being granted the lock does not
  *    extend the waiter's lease, so a dead waiter delays the others by at most the rest of its lease.
  * 5. **No idle lock.** A release grants the lock to the next waiter in the same command. When a holder expires, the
- *    leader proposes a command that grants the lock (see `kv/server/leader_tasks.ts`). That command is harmless if it
+ *    leader proposes a command that grants the lock (see `kv/server/lease_expirer.ts`). That command is harmless if it
  *    is early or repeated.
  * 6. **Expired entries are invisible.** They stay in the table until a sweep removes them, and replicas may sweep at
  *    different times. So results and snapshots must not depend on expired entries. The exception is an expired holder

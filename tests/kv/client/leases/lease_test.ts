@@ -1,7 +1,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
 import { KvMachine } from "../../../../kv/machine/machine.ts";
-import { LeaseExpirer } from "../../../../kv/server/leader_tasks.ts";
+import { LeaseExpirer } from "../../../../kv/server/lease_expirer.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { ManualClock, settle } from "../../../support/manual_clock.ts";
 import { FakeCluster } from "../../fake_cluster.ts";
@@ -99,6 +99,7 @@ Deno.test("LeaseExpirer: the leader proposes expireLeases when a lease expires, 
     clock.after(200, callback);
   };
   const expirer = new LeaseExpirer({ machine, service, propose, clock });
+  expirer.start();
   assertEquals(clock.pendingTimers, 0);
   const apply = (sequence: number, operation: Parameters<KvMachine["apply"]>[0]): void => {
     machine.apply(operation, { sequence, clusterTimeMs: clock.wallMs() });

@@ -1,6 +1,6 @@
 /** When a leader proposes the removal of what has expired. */
 import { assertEquals } from "@std/assert";
-import { LeaseExpirer, proposeAll } from "../../../kv/server/leader_tasks.ts";
+import { LeaseExpirer, proposeAll } from "../../../kv/server/lease_expirer.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 
 /** All times are milliseconds since the start. */
@@ -16,10 +16,12 @@ function setUp(leader = "n1") {
     proposals.push(nowMs - startMs);
     onSettled = callback;
   };
+  const expirer = new LeaseExpirer({ machine, service, propose, clock });
+  expirer.start();
   return {
     clock,
     proposals,
-    expirer: new LeaseExpirer({ machine, service, propose, clock }),
+    expirer,
     /** Simulates a command, after which the next expiry is at `atMs`. */
     write: (atMs: number) => machine.onLeases?.(expiryMs = startMs + atMs),
     end(outcome: "committed" | "lost"): void {
