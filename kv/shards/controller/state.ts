@@ -20,7 +20,7 @@
  *
  * Recovery can finish without the answer of a running group in two cases. Either the group was given up although it was
  * only partitioned, or it joined in a configuration that no other group has seen. In both cases, rules 7 to 9 of
- * `shards/machine/machine.ts` keep a shard from getting two owners. But those rules apply only when a shard is fetched
+ * `shards/machine/moves.ts` keep a shard from getting two owners. But those rules apply only when a shard is fetched
  * from another group. The first groups of a store fetch nothing, because their shards start empty, so the rules do not
  * protect them. A controller that knows of no group therefore waits until an answer names at least one group.
  *

@@ -19,6 +19,9 @@ export type GroupResult =
   /** The step is not valid in the group's state, and has changed nothing. */
   | { readonly kind: "refused"; readonly reason: GroupRefusal };
 
+/** The result of a step that has been done. */
+export const accepted: GroupResult = { kind: "accepted" };
+
 /** The reasons for refusing a step. Digests depend on each reason's position in this list, so only append to it. */
 export const refusals = [
   /** The configuration is not the next one. */

@@ -8,8 +8,8 @@ import type { Mutant } from "./mutant.ts";
 export const shardMutants: readonly Mutant[] = [
   {
     name: "gained-shard-served-at-once",
-    origin: "rules of shards/machine/machine.ts",
-    file: "kv/shards/machine/machine.ts",
+    origin: "rules of shards/machine/moves.ts",
+    file: "kv/shards/machine/moves.ts",
     find: "      this.#state.gaining.set(shard, new GainingShard(source, [], this.#options));\n",
     replace: "      this.#arrived(shard, new HostedShard(this.#options), []);\n",
     whyItMatters: "the new owner serves an empty shard",
@@ -18,8 +18,8 @@ export const shardMutants: readonly Mutant[] = [
   },
   {
     name: "lost-shard-served-on",
-    origin: "rule 2 of shards/machine/machine.ts",
-    file: "kv/shards/machine/machine.ts",
+    origin: "rule 2 of shards/machine/moves.ts",
+    file: "kv/shards/machine/moves.ts",
     find: "    serving.delete(shard);\n",
     replace: "",
     whyItMatters: "two groups execute commands for one shard",
@@ -27,8 +27,8 @@ export const shardMutants: readonly Mutant[] = [
   },
   {
     name: "dropped-before-it-is-whole",
-    origin: "rule 3 of shards/machine/machine.ts",
-    file: "kv/shards/machine/machine.ts",
+    origin: "rule 3 of shards/machine/moves.ts",
+    file: "kv/shards/machine/moves.ts",
     find: '      case "more":\n        return accepted;\n',
     replace: '      case "more": {\n' +
       "        obligations.set(copyKey(chunk), { shard, ...incoming.source });\n" +

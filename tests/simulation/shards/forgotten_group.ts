@@ -4,7 +4,7 @@
  * and the clients keep running.
  *
  * To *give up* a group is to declare it permanently failed, so that other groups take over its shards. The numbered
- * rules are in `kv/shards/machine/machine.ts`.
+ * rules are in `kv/shards/machine/moves.ts`.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** A reassigned shard is served until it is frozen; see rule 10 of `kv/shards/machine/machine.ts`. */
+/** A reassigned shard is served until it is frozen; see rule 10 of `kv/shards/machine/moves.ts`. */
 import { assertEquals } from "@std/assert";
 import { type GroupCommand, groupCommandCodec } from "../../../../kv/shards/commands.ts";
 import type { ShardConfiguration } from "../../../../kv/shards/config.ts";
