@@ -14,7 +14,7 @@ import { CborError } from "../common/encoding/cbor.ts";
 import { type Clock, SharedTimer, type Timer } from "../common/ports/clock.ts";
 import type { Socket } from "../common/ports/network.ts";
 import { asReleasing } from "../common/ports/releasing_socket.ts";
-import { copyOfFrame, FrameAssembler, frameHeaderBytes, isPing, pingFrame } from "./frame.ts";
+import { copyOfFrame, FrameAssembler, frameHeaderBytes, type FrameProblem, isPing, pingFrame } from "./frame.ts";
 import { isReusable, lendCopy, maxReusedBytes } from "./frame_buffers.ts";
 import type { WireLimits } from "./limits.ts";
 
@@ -25,7 +25,9 @@ export interface ConnectionHandler {
    * handler may keep the bytes. Otherwise they are valid only during the call. Throwing a {@link CborError} closes the
    * connection.
    */
-  frame(item: Uint8Array, isOwn: boolean): void;
+  readonly frame: (item: Uint8Array, isOwn: boolean) => void;
+  /** Called before each call of `frame`. */
+  used?(): void;
   /**
    * Called exactly once, when the connection has closed. `isFinished` is true if the other side closed it cleanly; see
    * `SocketHandler.closed`.
@@ -105,11 +107,11 @@ export class Connection {
     this.#socket = socket;
     this.#clock = clock;
     this.#handler = handler;
-    this.#assembler = new FrameAssembler(limits.maxHelloFrameBytes, (item, isOwn) => this.#receive(item, isOwn));
+    this.#assembler = new FrameAssembler(limits.maxHelloFrameBytes);
     this.#timer = clock.after(limits.handshakeTimeoutMs, () => {
       this.close(`no handshake within ${limits.handshakeTimeoutMs} ms`);
     });
-    socket.start({ data: (bytes) => this.#data(bytes), closed: (...end) => this.#closed(...end) });
+    socket.start({ data: this.#data, closed: (...end) => this.#closed(...end) });
   }
 
   /** The address of the other side, for messages and logs. */
@@ -244,29 +246,33 @@ export class Connection {
     this.#handler.closed(reason, isFinished);
   }
 
-  #data(bytes: Uint8Array): void {
+  readonly #data = (bytes: Uint8Array): void => {
     this.#silentChecks = 0;
     this.#receivedBytes += bytes.length;
     if (this.#unframed !== null) return this.#unframed.data(bytes);
-    const problem = this.#assembler.push(bytes);
-    if (problem === null) return;
-    const header = Uint8Array.of(24, 16, 8, 0).map((shift) => problem.lengthBytes >>> shift);
-    if (problem.lengthBytes > 0) this.#handler.oversized?.(header);
-    this.close(`it sent ${problem.description}`);
-  }
+    const assembler = this.#assembler;
+    assembler.feed(bytes);
+    for (let item = assembler.next(); item !== null; item = assembler.next()) {
+      if (isPing(item)) {
+        this.#receivedBytes -= pingFrame.length;
+        continue;
+      }
+      this.#idleChecks = 0;
+      this.#handler.used?.();
+      try {
+        this.#handler.frame(item, assembler.isOwn);
+      } catch (error) {
+        if (!(error instanceof CborError)) throw error;
+        this.close(`it sent an invalid frame: ${error.message}`);
+      }
+    }
+    if (assembler.problem !== null && this.#isOpen) this.#refuse(assembler.problem);
+  };
 
-  #receive(item: Uint8Array, isOwn: boolean): void {
-    if (isPing(item)) {
-      this.#receivedBytes -= pingFrame.length;
-      return;
-    }
-    this.#idleChecks = 0;
-    try {
-      this.#handler.frame(item, isOwn);
-    } catch (error) {
-      if (!(error instanceof CborError)) throw error;
-      this.close(`it sent an invalid frame: ${error.message}`);
-    }
+  #refuse({ description, lengthBytes }: FrameProblem): void {
+    const header = Uint8Array.of(24, 16, 8, 0).map((shift) => lengthBytes >>> shift);
+    if (lengthBytes > 0) this.#handler.oversized?.(header);
+    this.close(`it sent ${description}`);
   }
 
   #check(terms: ConnectionTerms, checkMs: number): void {

@@ -129,14 +129,17 @@ export class Relay {
 
   /** Returns a function that passes pings and an operator's requests on, and closes the connection at anything else. */
   #operatorFilter({ connection, limits }: AcceptedConnection, toLeader: Pipe): (bytes: Uint8Array) => void {
-    const frames = new FrameAssembler(limits.maxClientFrameBytes, (item) => {
-      if (isPing(item) || this.#options.isOperatorRequest(item)) return toLeader.pass(frameOf(item));
-      frames.stop();
-      connection.close("only an operator's requests are relayed");
-    });
+    const frames = new FrameAssembler(limits.maxClientFrameBytes);
     return (bytes) => {
-      const problem = frames.push(bytes);
-      if (problem !== null) connection.close(`it sent ${problem.description}`);
+      frames.feed(bytes);
+      for (let item = frames.next(); item !== null; item = frames.next()) {
+        if (!isPing(item) && !this.#options.isOperatorRequest(item)) {
+          frames.stop();
+          return connection.close("only an operator's requests are relayed");
+        }
+        toLeader.pass(frameOf(item));
+      }
+      if (frames.problem !== null) connection.close(`it sent ${frames.problem.description}`);
     };
   }
 

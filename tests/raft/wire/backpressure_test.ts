@@ -10,6 +10,7 @@ import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { EchoServer, readToEnd } from "./echo_server.ts";
 import { until } from "../../support/until.ts";
 import { slow } from "../../support/slow.ts";
+import { pushChunk } from "./push_chunk.ts";
 
 const clientHello = encodeHello({ ...anonymousHello, clusterName: "balsa" });
 
@@ -94,15 +95,16 @@ async function serverOfLargeReplies(clock: ManualClock): Promise<{ server: EchoS
 async function readRepliesUpTo(raw: Deno.TcpConn, lastId: number): Promise<number[]> {
   const ids: number[] = [];
   let hasHello = false;
-  const frames = new FrameAssembler(2 ** 20, (item, isOwn) => {
+  const frames = new FrameAssembler(2 ** 20);
+  const receive = (item: Uint8Array, isOwn: boolean): void => {
     if (!hasHello) hasHello = true;
     else if (!isPing(item)) ids.push(decodeCall(item, isOwn, () => readAnyBody).correlationId);
-  });
+  };
   const buffer = new Uint8Array(256 * 1024);
   while (!ids.includes(lastId)) {
     const count = await raw.read(buffer);
     assert(count !== null, "the connection has ended");
-    assertEquals(frames.push(buffer.subarray(0, count)), null);
+    assertEquals(pushChunk(frames, buffer.subarray(0, count), receive), null);
   }
   // A progress notice has the id 0.
   return ids.filter((id) => id !== 0);

@@ -13,12 +13,15 @@ import {
 import { encodeFrame } from "./encode_frame.ts";
 import { scaled } from "../../support/scaled.ts";
 import { slow } from "../../support/slow.ts";
+import { pushChunk } from "./push_chunk.ts";
 
 /** An assembler that keeps copies of what it receives. */
-function collect(maxFrameBytes: number): { assembler: FrameAssembler; items: string[] } {
+function collect(
+  maxFrameBytes: number,
+): { assembler: FrameAssembler; items: string[]; push: (chunk: Uint8Array) => FrameProblem | null } {
   const items: string[] = [];
-  const assembler = new FrameAssembler(maxFrameBytes, (item) => items.push(item.toHex()));
-  return { assembler, items };
+  const assembler = new FrameAssembler(maxFrameBytes);
+  return { assembler, items, push: (chunk) => pushChunk(assembler, chunk, (item) => items.push(item.toHex())) };
 }
 
 function header(length: number): Uint8Array {
@@ -57,8 +60,8 @@ Deno.test("frame: a ping is a frame that contains an empty array", () => {
 });
 
 Deno.test("frame: several frames in one chunk are all delivered", () => {
-  const { assembler, items } = collect(10);
-  assertEquals(assembler.push(Uint8Array.fromHex("00000001aa00000002bbcc00000001dd")), null);
+  const { assembler, items, push } = collect(10);
+  assertEquals(push(Uint8Array.fromHex("00000001aa00000002bbcc00000001dd")), null);
   assertEquals(items, ["aa", "bbcc", "dd"]);
   assertEquals(assembler.frames, 3);
   assert(!assembler.isInFrame);
@@ -67,9 +70,9 @@ Deno.test("frame: several frames in one chunk are all delivered", () => {
 Deno.test("frame: frames are reassembled from chunks of any size", () => {
   const stream = Uint8Array.fromHex("00000001aa00000005bbccddeeff00000002" + "0102");
   for (let size = 1; size <= stream.length; size++) {
-    const { assembler, items } = collect(10);
+    const { items, push } = collect(10);
     for (let at = 0; at < stream.length; at += size) {
-      assertEquals(assembler.push(stream.subarray(at, at + size)), null);
+      assertEquals(push(stream.subarray(at, at + size)), null);
     }
     assertEquals(items, ["aa", "bbccddeeff", "0102"]);
   }
@@ -83,12 +86,12 @@ slow.test("frame: random frames that are split into random chunks arrive unchang
       return Uint8Array.from({ length }, () => random.integer(256));
     });
     const stream = concatenate(...sent.map(encodeFrame));
-    const { assembler, items } = collect(20_000);
+    const { items, push } = collect(20_000);
     for (let at = 0; at < stream.length;) {
       const size = 1 + random.integer(random.chance(0.5) ? 10 : 9_000);
       // Imitate a reused read buffer, which overwrites any bytes that the assembler has not copied.
       const chunk = stream.slice(at, at + size);
-      assertEquals(assembler.push(chunk), null);
+      assertEquals(push(chunk), null);
       chunk.fill(0);
       at += size;
     }
@@ -112,49 +115,51 @@ Deno.test("frame: a length of 0 or above the limit is rejected", () => {
   ];
   for (const [length, problem] of cases) {
     for (const size of [1, 4]) {
-      const { assembler } = collect(limit);
+      const { push } = collect(limit);
       const bytes = header(length);
       let found: FrameProblem | null = null;
-      for (let at = 0; at < 4; at += size) found = assembler.push(bytes.subarray(at, at + size));
-      assertEquals(found ?? (assembler.push(Uint8Array.of(1)), null), problem);
+      for (let at = 0; at < 4; at += size) found = push(bytes.subarray(at, at + size));
+      assertEquals(found ?? (push(Uint8Array.of(1)), null), problem);
     }
   }
 });
 
 Deno.test("frame: nothing is delivered after an invalid length", () => {
-  const { assembler, items } = collect(10);
-  assertEquals(assembler.push(Uint8Array.fromHex("00000001aa0000000000000001bb")), {
+  const { items, push } = collect(10);
+  assertEquals(push(Uint8Array.fromHex("00000001aa0000000000000001bb")), {
     description: "a frame of length 0",
     lengthBytes: 0,
   });
-  assembler.push(Uint8Array.fromHex("00000001cc"));
+  push(Uint8Array.fromHex("00000001cc"));
   assertEquals(items, ["aa"]);
 });
 
 Deno.test("frame: the limit may change between frames", () => {
-  const { assembler, items } = collect(1);
-  assembler.push(Uint8Array.fromHex("00000001aa"));
+  const { assembler, items, push } = collect(1);
+  push(Uint8Array.fromHex("00000001aa"));
   assembler.maxFrameBytes = 2;
-  assertEquals(assembler.push(Uint8Array.fromHex("00000002bbcc")), null);
+  assertEquals(push(Uint8Array.fromHex("00000002bbcc")), null);
   assertEquals(items, ["aa", "bbcc"]);
 });
 
 Deno.test("frame: the receiver may stop in the middle of a chunk", () => {
   const items: string[] = [];
-  const assembler = new FrameAssembler(10, (item) => {
+  const assembler = new FrameAssembler(10);
+  const problem = pushChunk(assembler, Uint8Array.fromHex("00000001aa00000001bb"), (item) => {
     items.push(item.toHex());
     assembler.stop();
   });
-  assertEquals(assembler.push(Uint8Array.fromHex("00000001aa00000001bb")), null);
+  assertEquals(problem, null);
   assertEquals(items, ["aa"]);
 });
 
 Deno.test("frame: an item is copied, and owned by the receiver, only if it spans several chunks", () => {
   const seen: { item: Uint8Array; isOwn: boolean }[] = [];
-  const assembler = new FrameAssembler(10, (item, isOwn) => seen.push({ item, isOwn }));
+  const assembler = new FrameAssembler(10);
+  const push = (chunk: Uint8Array) => pushChunk(assembler, chunk, (item, isOwn) => seen.push({ item, isOwn }));
   const chunk = Uint8Array.fromHex("00000001aa0000000301");
-  assembler.push(chunk);
-  assembler.push(Uint8Array.fromHex("0203"));
+  push(chunk);
+  push(Uint8Array.fromHex("0203"));
   assertEquals(seen.map(({ item, isOwn }) => [item.toHex(), isOwn]), [["aa", false], ["010203", true]]);
   assertStrictEquals(seen[0]?.item.buffer, chunk.buffer);
   assert(seen[1]?.item.buffer !== chunk.buffer);
@@ -164,9 +169,9 @@ Deno.test("frame: memory grows with the bytes received, not with the declared le
   const declared = 256 * 2 ** 20;
   const before = Deno.memoryUsage().external;
   const assemblers = Array.from({ length: 64 }, () => {
-    const assembler = new FrameAssembler(declared, () => {});
-    assembler.push(header(declared));
-    assembler.push(new Uint8Array(1_000));
+    const assembler = new FrameAssembler(declared);
+    pushChunk(assembler, header(declared));
+    pushChunk(assembler, new Uint8Array(1_000));
     return assembler;
   });
   // 16 GiB were declared in total; each assembler has allocated only its initial buffer.

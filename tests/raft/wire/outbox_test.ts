@@ -19,13 +19,14 @@ import { decodeMessage, encodeMessageChunks, encodeMessageFrame } from "../../..
 import { Outbox } from "../../../raft/wire/outbox.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { slow } from "../../support/slow.ts";
+import { pushChunk } from "./push_chunk.ts";
 
 const maxBytes = 4 * 1024 * 1024;
 
 /** Returns a `write` function for an outbox, which passes a copy of each complete frame's item to `receive`. */
 function framed(receive: (item: Uint8Array) => void): (bytes: Uint8Array) => void {
-  const assembler = new FrameAssembler(maxBytes, (item) => receive(item.slice()));
-  return (bytes) => assertEquals(assembler.push(bytes), null);
+  const assembler = new FrameAssembler(maxBytes);
+  return (bytes) => assertEquals(pushChunk(assembler, bytes, (item) => receive(item.slice())), null);
 }
 
 /** Returns the item of a part frame. */
