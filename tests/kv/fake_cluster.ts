@@ -17,6 +17,7 @@ import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 import type { ServiceRequest } from "../../raft/rsm/service/protocol.ts";
 import { itemReply } from "../../raft/rsm/service/replies.ts";
 import { type Refusal, refusalReply } from "../../raft/wire/reply.ts";
+import { reply } from "../../raft/rsm/service/server/execute.ts";
 import { answerRequest, type Served } from "../../raft/rsm/service/server/requests.ts";
 import { Sessions } from "../../raft/rsm/service/server/sessions.ts";
 import { ManualClock } from "../support/manual_clock.ts";
@@ -197,7 +198,8 @@ export class FakeCluster implements AsyncDisposable {
   #act(action: Action, request: Request, respond: Respond, hangUp: () => void): void {
     const serve = (answer: Respond): void => {
       if (request.kind === "status") answer(refusalReply({ kind: "unavailable", message: "no status here" }));
-      else answerRequest(this.#served, request, answer, { isOpen: true });
+      else if (request.kind !== "execute") answerRequest(this.#served, request, answer, { isOpen: true });
+      else this.#served.submit(request.command, request.entry, (outcome) => reply(this.#served, outcome, answer));
     };
     switch (action.kind) {
       case "serve":

@@ -52,7 +52,7 @@ function reply(machine: KvMachine, queries: KvQuery[], consistency: "stale" | "l
   const node = { readableState: contextWith({}).raft, isClockChecked: true, isDiskFull: false };
   const before = workDone();
   let result: unknown;
-  withPreflight<Operation, Outcome, KvQuery, KvAnswer>(served as never, node).read(queries, consistency, (outcome) => {
+  withPreflight<Operation, Outcome, KvQuery, KvAnswer>(served as never, node)(queries, consistency, (outcome) => {
     assert(outcome.kind === "done");
     result = "kind" in outcome.answer ? outcome.answer.kind : outcome.answer.map(summaryOf);
   });

@@ -5,6 +5,7 @@
  */
 import { defineThresholds } from "../../../common/hooks/thresholds.ts";
 import { ServiceProtocol, type SessionCommand, type SessionResult } from "../protocol.ts";
+import type { Protocol } from "../served_machine.ts";
 import type { Served } from "./requests.ts";
 import type { SubmitOutcome } from "../../../node/pending/errors.ts";
 import type { Refusal } from "../../../wire/reply.ts";
@@ -19,31 +20,48 @@ const thresholds = defineThresholds("batchEntries", {
   cost: { normal: 1_000, tiny: 1 },
 });
 
+/** A part of a batch, and its encoding. */
+interface Part<Command> {
+  readonly command: ClientCommand<Command>;
+  readonly entry: Uint8Array;
+}
+
 /**
- * Submits a command, in several entries if it is a costly batch. A node applies an entry without interruption, but lets
- * heartbeats and other clients in between two entries.
+ * Splits a costly batch into several entries. Returns null if one entry will do. A node applies an entry without
+ * interruption, but lets heartbeats and other clients in between two entries.
  */
-export function submitInParts<Command, Result, Query, Answer>(
-  served: Pick<Served<Command, Result, Query, Answer>, "machine" | "submit">,
+export function split<Command, Result, Query, Answer>(
+  costs: { costOf(command: Command): number } | undefined,
+  protocol: Protocol<Command, Result, Query, Answer>,
   command: SessionCommand<Command>,
-  entry: Uint8Array,
-  callback: (outcome: Outcome<Result>) => void,
-  timeoutMs?: number,
-): void {
-  const { protocol, preflight } = served.machine;
-  if (preflight === undefined || !isBatch(command)) return served.submit(command, entry, callback, timeoutMs);
-  const starts = partStarts(command.commands, preflight);
-  if (starts.length === 1) return served.submit(command, entry, callback, timeoutMs);
+): Part<Command>[] | null {
+  if (costs === undefined || !isBatch(command)) return null;
+  const starts = partStarts(command.commands, costs);
+  if (starts.length === 1) return null;
   const codec = new ServiceProtocol(protocol);
-  const outcomes: Outcome<Result>[] = [];
-  let inFlight = starts.length;
-  for (const [at, start] of starts.entries()) {
+  return starts.map((start, at) => {
     const part = {
       ...command,
       ...command.kind === "batch" && { firstSerial: command.firstSerial + start },
       commands: command.commands.slice(start, starts[at + 1]),
     } as ClientCommand<Command>;
-    served.submit(part, codec.encode(part), (outcome) => {
+    return { command: part, entry: codec.encode(part) };
+  });
+}
+
+/** Proposes the parts of a batch, audits each, and reports their combined outcome. */
+export function proposeParts<Command, Result>(
+  served: Pick<Served<Command, Result, never, never>, "submit">,
+  parts: readonly Part<Command>[],
+  audit: ((command: SessionCommand<Command>, outcome: Outcome<Result>) => void) | null,
+  callback: (outcome: Outcome<Result>) => void,
+  timeoutMs?: number,
+): void {
+  const outcomes: Outcome<Result>[] = [];
+  let inFlight = parts.length;
+  for (const [at, { command, entry }] of parts.entries()) {
+    served.submit(command, entry, (outcome) => {
+      audit?.(command, outcome);
       outcomes[at] = outcome;
       inFlight--;
       if (inFlight === 0) callback(merged(outcomes));

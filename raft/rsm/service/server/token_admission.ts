@@ -25,7 +25,7 @@ export interface TokenKeeping<Command> extends TokenSource {
 }
 
 /** The check of a {@link TokenChange}. Dispose of it when the command has an outcome. */
-export interface TokenAdmission extends Disposable {
+export interface NodeKeyCheck extends Disposable {
   /** Resolves to null if the command may be proposed. */
   readonly refusal: Promise<Refusal | null>;
 }
@@ -49,9 +49,9 @@ export function ownTokens<Command>(table: () => TokenTable): TokenKeeping<Comman
 }
 
 /** Starts the check of a change. Returns null if it needs none. */
-export function admissionOf(change: TokenChange | null, members: OpenedRaft["members"]): TokenAdmission | null {
+export function startNodeKeyCheck(change: TokenChange, members: OpenedRaft["members"]): NodeKeyCheck | null {
   const { trust, options: { version } } = members;
-  if (change === null || !trust.dependsOnKey || version < nodeKeySince) return null;
+  if (!trust.dependsOnKey || version < nodeKeySince) return null;
   const expected = trust.expectTokens();
   const check = async (): Promise<Refusal | null> => {
     const problem = trust.isAlone() ? null : await members.prepareTokens(change.partners, change.isFirst);

@@ -5,7 +5,7 @@
  */
 import { stub } from "@std/testing/mock";
 import { FlowControl } from "../../../../../raft/rsm/service/client/calls/flow_control.ts";
-import { Admission } from "../../../../../raft/rsm/service/server/admission.ts";
+import { Admission, Permit } from "../../../../../raft/rsm/service/server/admission.ts";
 import { SeededRandom, Simulation } from "../../../../../raft/testing/mod.ts";
 import { KvCluster } from "../../../../support/simulated_cluster.ts";
 import { throttleDisk } from "../../../../support/throttled_disk.ts";
@@ -19,7 +19,7 @@ export interface Result {
 
 /** Like {@link run}, but servers start all requests at once, and clients neither hold back nor shed calls. */
 export async function runWithoutControl(cell: Cell): Promise<Result> {
-  using _admit = stub(Admission.prototype, "admit", (_demand, _client, respond, handle) => handle(respond));
+  using _admit = stub(Admission.prototype, "tryAdmit", (_demand, _client, respond) => new Permit(respond, () => {}));
   using _send = stub(FlowControl.prototype, "isOpen", () => true);
   using _keep = stub(FlowControl.prototype, "wouldMissDeadline", () => false);
   return await run(cell);

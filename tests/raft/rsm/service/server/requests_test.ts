@@ -6,10 +6,12 @@ import type { ReadOutcome, SubmitOutcome } from "../../../../../raft/node/pendin
 import type { ServiceRequest, SessionResult } from "../../../../../raft/rsm/service/protocol.ts";
 import type { Waiter, Waiting } from "../../../../../raft/rsm/service/served_machine.ts";
 import type { Refusal } from "../../../../../raft/wire/reply.ts";
-import { answerRequest, type Served } from "../../../../../raft/rsm/service/server/requests.ts";
+import type { Respond } from "../../../../../raft/wire/rpc_server.ts";
+import { reply } from "../../../../../raft/rsm/service/server/execute.ts";
+import { answerRequest, type Readable } from "../../../../../raft/rsm/service/server/requests.ts";
 import { protocol } from "../line_cluster.ts";
 
-type Node = Served<string, string, string, string>;
+type Node = Readable<string, string, string, string>;
 
 /**
  * Returns the reply of a node whose commands and reads have the given outcomes, or null if the node has not replied
@@ -29,7 +31,6 @@ function replyOf(
   const served: Node = {
     node: { id: "n1", leader, isOutdated, clusterVersion: 0 },
     machine: waiting === undefined ? { protocol } : { protocol, waiting },
-    submit: (_command, _entry, callback) => submitted !== undefined && callback(submitted),
     read: (_queries, _consistency, callback) => read !== undefined && callback(read),
     refusal: (reason, leader) => ({ kind: "unavailable", message: `${reason} ${leader}` }),
     members: () => ({ state: "waiting", clusterId: "", peers: [], connections: 1 }),
@@ -38,12 +39,14 @@ function replyOf(
     },
   };
   let replied: CborValue = null;
-  answerRequest(served, request, (reply) => {
+  const respond: Respond = (body) => {
     const writer = new CborWriter();
-    if (typeof reply === "function") reply(writer);
-    else writer.value(reply);
+    if (typeof body === "function") body(writer);
+    else writer.value(body);
     replied = decodeCbor(writer.finish());
-  }, { isOpen: true });
+  };
+  if (request.kind === "execute") reply(served, submitted!, respond);
+  else answerRequest(served, request, respond, { isOpen: true });
   return replied;
 }
 
