@@ -1,6 +1,5 @@
 /**
- * The handshake of a relayed connection (`relay.ts`). It has no fields of its own, because releases up to 0.10 would
- * reject them. It uses values that those releases refuse or ignore:
+ * The handshake of a relayed connection (`relay.ts`). It has no fields of its own, but uses special values:
  *
  * ```text
  * client to voter   hello       targetNodeId  "#leader", which is no member's id
@@ -10,9 +9,9 @@
  * voter to client   helloReply  message       the leader's address; all other fields are those of the leader's reply
  * ```
  *
- * A node that has no leader to relay to accepts the connection as its own, with an empty `message`. Releases up to 0.10
- * refuse it as `wrongNode`; the client then connects again without a target. A node uses the same refusal if there is
- * a cause that an operator must fix. Its `message` then begins with "it cannot relay: ".
+ * A node that has no leader to relay to accepts the connection as its own, with an empty `message`. If there is a cause
+ * that an operator must fix, it refuses the connection as `wrongNode`, with a `message` that begins with "it cannot
+ * relay: ". The client then connects again without a target.
  *
  * @module
  */
@@ -24,10 +23,7 @@ import { wireLimits } from "./limits.ts";
 /** The `targetNodeId` with which a client asks for the leader. */
 export const leaderTarget = "#leader";
 
-/**
- * Stands for a missing token, because the relaying node's certificate gives all rights to a caller without one.
- * Releases up to 0.10 take it for an unknown token, which grants as little as none.
- */
+/** Stands for a missing token, because the relaying node's certificate gives all rights to a caller without one. */
 const noToken = ".";
 
 const relayMark = "relayed for ";

@@ -5,7 +5,7 @@
  */
 import { groupCommandCodec, mayConfigure } from "../commands.ts";
 import { serversOfStore, type ShardConfiguration } from "../config.ts";
-import type { TokenSource } from "../../../raft/rsm/service/server/stored_tokens.ts";
+import type { TokenSource } from "../../../raft/rsm/service/server/token_keeping.ts";
 
 /** `applied` returns null until the group has a configuration. */
 export function groupTokens(applied: () => ShardConfiguration | null, controllers: readonly string[]): TokenSource {

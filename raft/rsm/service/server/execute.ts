@@ -13,7 +13,7 @@ import type { Access } from "./access.ts";
 import { isBatch, type Outcome, proposeParts, split } from "./batch_entries.ts";
 import { expiryRefusal } from "./preflight.ts";
 import type { Served } from "./requests.ts";
-import type { NodeKeyCheck } from "./token_admission.ts";
+import type { NodeKeyCheck } from "./token_keeping.ts";
 
 type Execute<Command> = Extract<ServiceRequest<Command, never>, { readonly kind: "execute" }>;
 

@@ -1,24 +1,24 @@
 /** The boundaries between slow fsyncs and low throughput. `admission_test.ts` tests their effect. */
 import { assertEquals } from "@std/assert";
-import { SlowSyncs } from "../../../../../raft/rsm/service/server/slow_syncs.ts";
+import { SlowFsyncDetector } from "../../../../../raft/rsm/service/server/slow_fsyncs.ts";
 
 /** With the allowance for other lanes, the write has 100 kB: 400 ms at the lowest presumed throughput. */
 const awaitedCost = 100_000 - 64 * 1024;
 
-function isSlow(syncs: SlowSyncs, waitedMs: number, inFlight = awaitedCost): boolean {
+function isSlow(syncs: SlowFsyncDetector, waitedMs: number, inFlight = awaitedCost): boolean {
   syncs.paused({ sinceMs: 1_000, awaitedCost, inFlight }, 1_000 + waitedMs);
   return syncs.isRecent(1_000 + waitedMs);
 }
 
 /** Returns disks that have shown 750 bytes a millisecond, and so may take 200 ms for the awaited write. */
-function afterWrite(tookMs: number): SlowSyncs {
-  const syncs = new SlowSyncs();
+function afterWrite(tookMs: number): SlowFsyncDetector {
+  const syncs = new SlowFsyncDetector();
   syncs.wrote(75_000, tookMs);
   return syncs;
 }
 
 Deno.test("slow syncs: a wait counts once its bytes do not explain it, and then for ten seconds", () => {
-  const syncs = new SlowSyncs();
+  const syncs = new SlowFsyncDetector();
   assertEquals([isSlow(syncs, 399), isSlow(syncs, 400)], [false, true]);
   assertEquals([syncs.isRecent(11_399), syncs.isRecent(11_400)], [true, false]);
 });
@@ -39,7 +39,7 @@ Deno.test("slow syncs: on busy disks, only a smaller load counts, and a stall di
 });
 
 Deno.test("slow syncs: one slow request that fills the window counts once, until the lane is idle", () => {
-  const syncs = new SlowSyncs();
+  const syncs = new SlowFsyncDetector();
   const counts = (sinceMs: number, waitedMs: number): boolean => {
     syncs.pausedAlone(sinceMs, sinceMs + waitedMs);
     return syncs.isRecent(sinceMs + waitedMs);

@@ -27,7 +27,7 @@ interface Pause {
 }
 
 /** What the waits of one lane show about the disks. Times are in monotonic milliseconds. */
-export class SlowSyncs {
+export class SlowFsyncDetector {
   /** The highest cost per millisecond that an answer has shown since the lane was idle, or a wait was unexplained. */
   #bestRate = 0;
   /** How long the last write took. */
