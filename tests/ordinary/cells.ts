@@ -91,7 +91,7 @@ async function warmUp(cluster: Cluster, cell: Cell): Promise<Load> {
   const opened = Array.from({ length: count }, () => open(cell.timeout === "1s" ? { timeoutMs: 1_000 } : {}));
   await Promise.all(opened.flatMap((client) => keys.map((key) => client.put(key, ""))));
   await prepare?.(opened[0]!);
-  // Start on a whole second, so that periodic timers have the same phase in every release.
+  // Start on a whole second, so that periodic timers have the same phase whatever the start took.
   await cluster.simulation.sleep(1_000 - cluster.simulation.nowMs % 1_000);
   return new Load(cluster, opened);
 }

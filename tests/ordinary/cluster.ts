@@ -1,7 +1,7 @@
 /**
- * Three nodes of any release, in virtual time. The nodes come from the release's published entry points. The simulator
- * is this checkout's, so all releases meet the same network and disks. But only a release's own simulator can count its
- * work, so a cluster with a slow processor uses that one.
+ * Three nodes of any checkout, in virtual time. The nodes come from its published entry points. The simulator is this
+ * checkout's, so all checkouts meet the same network and disks. But only a checkout's own simulator can count its work,
+ * so a cluster with a slow processor uses that one.
  *
  * @module
  */
@@ -54,7 +54,7 @@ export type Program = Awaited<ReturnType<typeof startProgram>>;
 export class Cluster implements Disposable {
   readonly library: Library;
   readonly simulation: Simulation;
-  /** The source of the choices that affect results. It depends only on the seed, so it is the same for all releases. */
+  /** The source of the choices that affect results. It depends only on the seed, so it is the same for all checkouts. */
   readonly random: SeededRandom;
   /** Called when the program runs a job's effect. */
   onJob: (job: number) => void = () => {};

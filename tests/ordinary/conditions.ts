@@ -37,7 +37,7 @@ export const conditions: Record<string, Condition> = {
   "lan": {},
   "slow-disks": { begin: (cluster) => cluster.setFsync(150) },
   "uneven-disks": {
-    // Latency depends on the time, not on the number of earlier fsyncs, so all releases meet the same slow periods.
+    // Latency depends on the time, not on the number of earlier fsyncs, so all checkouts meet the same slow periods.
     async begin(cluster) {
       const random = cluster.random.stream("fsync");
       while (true) {
@@ -78,7 +78,7 @@ export const conditions: Record<string, Condition> = {
   },
   "dead-follower": { begin: (cluster) => cluster.cutPower(cluster.followers[0]!) },
   "wrong-clock": { begin: ({ simulation, leader }) => simulation.process(leader).time.jumpWall(3_600_000) },
-  // The leader starts at a distant site. Releases before 0.4.0 ignore the option, so their leader stays there.
+  // The leader starts at a distant site.
   "preferred-leader": {
     setUp(cluster) {
       cluster.options = { preferredLeaders: ["n1", "n2"] };

@@ -1,6 +1,7 @@
 /** A covering sample of the matrix of ordinary work. `deno task test:ordinary CELL --verbose` examines a failure. */
 import { assert, assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
+import { readBaseline } from "./baseline.ts";
 import { CapacityMatrix, capacitySample } from "./capacity/cells.ts";
 import { measure, nameOf } from "./cells.ts";
 import { loadLibrary } from "./cluster.ts";
@@ -9,7 +10,8 @@ import { Matrix } from "./matrix.ts";
 import { sample } from "./sample.ts";
 
 const library = await loadLibrary(fileURLToPath(new URL("../..", import.meta.url)));
-const matrix = new Matrix((cell, seed) => measure(library, cell, seed, 0));
+const baseline = readBaseline();
+const matrix = new Matrix((cell, seed) => measure(library, cell, seed, 0), baseline);
 
 for (const cell of sample) {
   Deno.test(`ordinary: ${nameOf(cell)}`, async () => assertEquals(await matrix.violations(cell), []));
@@ -21,7 +23,7 @@ for (const exception of exceptions) {
   });
 }
 
-const capacity = new CapacityMatrix(library, 0);
+const capacity = new CapacityMatrix(library, 0, baseline);
 for (const name of capacitySample) {
   Deno.test(`ordinary: ${name}`, async () => assertEquals(await capacity.violations(name), []));
 }

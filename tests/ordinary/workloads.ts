@@ -10,8 +10,6 @@ import type { Load } from "./load.ts";
 export interface Workload {
   /** The clients that have the calls; all by default. */
   readonly clients?: readonly ClientName[];
-  /** The clients that cannot run it in a release, usually because they lacked the calls. */
-  readonly absentFrom?: Record<string, readonly ClientName[]>;
   /** The conditions under which it is within capacity; all by default. */
   readonly conditions?: readonly string[];
   /** The number of clients; 1 by default. */
@@ -124,7 +122,6 @@ export const workloads: Record<string, Workload> = {
     ],
   },
   "large-results": {
-    absentFrom: { "0.2.0": storeClients },
     count: 2,
     narrow: 2_000_000,
     isBulk: true,
@@ -178,7 +175,6 @@ export const workloads: Record<string, Workload> = {
     })],
   },
   keyed: {
-    absentFrom: { "0.2.0": storeClients },
     run: (load) => [
       load.every(
         200,
@@ -190,14 +186,11 @@ export const workloads: Record<string, Workload> = {
   // A key sustains one update for each commit. This is about four fifths of that if a commit takes 150 ms.
   "busy-key": {
     clients: clerks,
-    absentFrom: { "0.2.0": clerks },
     conditions: ["lan", "slow-disks", "distant", "narrow-client", "reset", "dead-follower"],
     run: (load) => [load.every(190, () => load.measure("update", load.client.update("a")))],
   },
   "update-burst": {
     clients: clerks,
-    // In 0.3.0, these calls compete with each other, and their retries take too long to simulate.
-    absentFrom: { "0.2.0": clerks, "0.3.0": clerks },
     conditions: ["lan"],
     isBulk: true,
     run: (load) => [load.once(() => times(1_000, () => load.measure("update", load.client.update("a"))))],
