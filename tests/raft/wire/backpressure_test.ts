@@ -17,10 +17,14 @@ const clientHello = encodeHello({ ...anonymousHello, clusterName: "balsa" });
 /** Maximum number of bytes that the server reads at once. */
 const readBufferBytes = 64 * 1024;
 
+/** No time slice ends on this clock. That would also pause reading, and a paused server stops at 3/4 of its limits. */
+const stoppedClock = (): ManualClock => new ManualClock();
+
 slow.test("backpressure: the server stops reading at the limit of requests in flight, and resumes when they are answered", async () => {
   const waiting: (() => void)[] = [];
   const maxInflightRequests = 50;
   await using server = await EchoServer.start({
+    clock: stoppedClock(),
     limits: { maxInflightRequests },
     handler: (request, respond) => {
       if (typeof request === "string") waiting.push(() => respond(null));
@@ -51,6 +55,7 @@ slow.test("backpressure: the bytes of requests in flight are limited too", async
   let received = 0;
   const waiting: (() => void)[] = [];
   await using server = await EchoServer.start({
+    clock: stoppedClock(),
     limits: { maxInflightBytes: 1_000_000 },
     handler: (request, respond) => {
       if (typeof request === "string") {
