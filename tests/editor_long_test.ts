@@ -1,6 +1,6 @@
 /**
  * Tests that an editor offers no internal member of a client, of its options or of what its calls return. The tag
- * `@internal` alone hides a member only on the site; `kv/client/key_calls.ts` and `kv/client/options.ts` say what does.
+ * `@internal` alone hides a member only on the site; `kv/client/internals.ts` and `kv/client/options.ts` say what does.
  *
  * @module
  */

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { assertClerk, checkOf } from "../client/checks.ts";
+import { checkOf } from "../client/checks.ts";
+import { assertClerk } from "../client/core.ts";
 import type { KeyCalls } from "../client/key_calls.ts";
 import { maxKeyTtlMs } from "../limits.ts";
 import type { Value } from "../values.ts";

@@ -13,6 +13,7 @@ import { jsonToInsert, jsonToUpdate } from "./record_json.ts";
 import { commit, explained } from "./requests.ts";
 import { endTurn, takeTurn } from "./turns.ts";
 import { checkFree, lookUp, uniqueIndexesOf } from "./tx_reads.ts";
+import { coreOf } from "../client/core.ts";
 import type { KeyCalls, ReadResult, Value } from "../client/mod.ts";
 import { randomName } from "../client/queue/keys.ts";
 import { nameProblem, parseObject } from "../state/collections/index_keys.ts";
@@ -86,7 +87,7 @@ export async function writeAlone(call: Call, handle: Handle, write: Write): Prom
   const { kind, id, ttlMs } = write;
   const key = handle.records + id;
   // No request is in flight in a wait for the turn or the schema, or in a pause.
-  const endWork = clerk["lifetime"].beginWork();
+  const endWork = coreOf(clerk).lifetime.beginWork();
   let hasTurn = false;
   try {
     const waiting = takeTurn(call, key);

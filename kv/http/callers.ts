@@ -9,6 +9,7 @@
  */
 import { Problem } from "./replies.ts";
 import type { Clerk } from "../client/clerk.ts";
+import { coreOf } from "../client/core.ts";
 import type { ShardClerk } from "../shards/client/clerk.ts";
 
 const mebibyte = 1024 * 1024;
@@ -68,12 +69,12 @@ export class Caller extends Budget {
     super(all);
     this.clerk = clerk;
     // Concurrent requests have no order to keep, and must not wait for each other.
-    clerk["order"].disable();
+    coreOf(clerk).order.disable();
   }
 
   /** Ends its watches, and each later one as soon as it has started. Other requests still work. */
   endStreams(): void {
-    this.clerk["lifetime"].intake.end();
+    coreOf(this.clerk).lifetime.intake.end();
   }
 }
 

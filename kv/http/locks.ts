@@ -7,6 +7,7 @@ import { asStream, type Call } from "./call.ts";
 import { json, noContent, Problem, problem, type Reply } from "./replies.ts";
 import { invalid } from "./request.ts";
 import { electionKey, proclamation } from "../client/locks/election.ts";
+import { coreOf } from "../client/core.ts";
 import { ClerkError } from "../client/errors.ts";
 import { unlessKeyReused } from "../client/idempotency.ts";
 import { defaultTtlMs } from "../client/options.ts";
@@ -56,9 +57,9 @@ async function acquire(call: Call, name: string): Promise<Grant | null> {
       await release(call, name, result.token);
     }
     if (!keyed && clock.monotonicMs() >= deadlineMs) return null;
-    if (keyed && wait === 0 && await clerk["lockQueue"].decline(name, keyed)) return null;
+    if (keyed && wait === 0 && await coreOf(clerk).lockQueue.decline(name, keyed)) return null;
     // After the queue, one more attempt shows whether the lock is held or the cluster is unavailable.
-    const outcome = await asStream(call, () => clerk["lockQueue"].wait(name, leaseMs, deadlineMs, signal, keyed));
+    const outcome = await asStream(call, () => coreOf(clerk).lockQueue.wait(name, leaseMs, deadlineMs, signal, keyed));
     if (outcome.kind === "granted") {
       return { token: outcome.token, expiresMs: keyed ? null : outcome.sentAtMs + leaseMs };
     }

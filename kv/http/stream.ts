@@ -16,8 +16,9 @@
  */
 import { safeHeaders } from "./replies.ts";
 import type { Clerk } from "../client/clerk.ts";
+import { coreOf } from "../client/core.ts";
 import type { CallOptions } from "../client/options.ts";
-import type { Watch, WatchTarget } from "../client/watches/watch.ts";
+import { progressOf, type Watch, type WatchTarget } from "../client/watches/watch.ts";
 import type { ShardClerk } from "../shards/client/clerk.ts";
 import type { Timer } from "../../raft/common/ports/clock.ts";
 
@@ -95,7 +96,7 @@ export class EventBody {
   start(): void {
     if (this.#startedMs !== null) return;
     const { clerk, stop } = this.#source;
-    const { intake, server } = clerk["lifetime"];
+    const { intake, server } = coreOf(clerk).lifetime;
     this.#startedMs = clerk.clock.monotonicMs();
     if (intake.hasEnded || server?.isGone) stop.abort();
     if (stop.signal.aborted) return this.#end();
@@ -147,7 +148,7 @@ export class EventBody {
   /** A watch retries without limit. Ending the stream lets the client move to another node. */
   #checkCluster(startedMs: number): void {
     const { clerk: { clock }, feed, stop, timeoutMs, keepaliveMs, mustEnd } = this.#source;
-    const dueMs = feed.watch?.["progress"].dueMs ?? startedMs;
+    const dueMs = feed.watch ? progressOf(feed.watch).dueMs : startedMs;
     const remainingMs = dueMs + timeoutMs - clock.monotonicMs();
     if (remainingMs <= 0 || mustEnd()) return stop.abort();
     this.#clusterTimer = clock.after(Math.min(remainingMs, keepaliveMs), () => this.#checkCluster(startedMs));
@@ -168,13 +169,13 @@ export class EventBody {
  * of quiet keys can resume after any time.
  */
 function keepalive({ watch, startIndex }: Feed): string {
-  const index = watch?.["progress"].index ?? 0;
+  const index = (watch && progressOf(watch).index) ?? 0;
   return startIndex === undefined || index <= startIndex ? ":\n\n" : `:\nid: ${index - 1}\n\n`;
 }
 
 /** It avoids `instanceof`, because a program's Clerk may come from a bundle, and this module from the sources. */
 export function isSharded(clerk: Clerk | ShardClerk): clerk is ShardClerk {
-  return "countShardsWith" in clerk;
+  return coreOf(clerk).isSharded;
 }
 
 /**

@@ -3,10 +3,11 @@
  *
  * @module
  */
-import type { KeyCalls, RangeEntry } from "../../mod.ts";
+import type { RangeEntry } from "../../mod.ts";
 import {
   catalogSuffix,
   ClerkError,
+  coreOf,
   decodeCursor,
   type Definition,
   describeFailure,
@@ -60,20 +61,18 @@ export const collectionsCommand: ShellCommand = {
 const allIds = { kind: "records", index: "", from: "", to: null, cursor: null, limit: 0, reverse: false } as const;
 
 function ask(context: ShellContext, query: RecordsQuery) {
-  const clerk: KeyCalls = context.clerk;
   return call(
     context,
     "scan",
     "",
-    (options) => clerk["ask"](query, options, (answer) => "kind" in answer ? answer : null),
+    (options) => coreOf(context.clerk).ask(query, options, (answer) => "kind" in answer ? answer : null),
   );
 }
 
 async function list(context: ShellContext, flags: Flags): Promise<void> {
   const { output } = context;
-  const clerk: KeyCalls = context.clerk;
   const prefix = flags.text("prefix") ?? "";
-  const catalogs = await call(context, "scan", "", (options) => clerk["readCatalogs"](prefix, options));
+  const catalogs = await call(context, "scan", "", (options) => coreOf(context.clerk).readCatalogs(prefix, options));
   const rows: string[][] = [];
   for (const catalog of catalogs.sort((a, b) => a.key < b.key ? -1 : 1)) {
     const summary = await summaryOf(context, catalog);

@@ -6,7 +6,7 @@
  */
 import { encodeHex } from "jsr:@std/encoding@^1.0.0/hex";
 import type { RangeEntry, ShardClerk, SnapshotEntry } from "../../mod.ts";
-import { Clerk, type OpenKvEntry, type Page } from "../../kv/internal.ts";
+import { Clerk, type OpenKvEntry, type Page, rangeWithTtls, storeCoreOf } from "../../kv/internal.ts";
 import { portable } from "./import/collections.ts";
 import type { ImportedKey } from "./import/entries.ts";
 import { clearProgress, showProgress } from "../common/progress.ts";
@@ -81,7 +81,7 @@ async function exportSnapshot(
 ): Promise<void> {
   // Deno.openKv keys are binary, so --prefix cannot select them.
   const options = { prefix, ttls: true, signal: context.signal, ...(prefix === "" && { onOpenKvEntry }) };
-  const batches = clerk["snapshotBatches"](options, context.signal);
+  const batches = storeCoreOf(clerk).separateCalls.snapshot(clerk, options, context.signal);
   while (!context.output.isClosed) {
     const { done, value } = await call(context, "export", prefix, () => batches.next());
     print(done ? [] : value);
@@ -99,7 +99,7 @@ async function exportPages(
   do {
     const from: string | null = cursor;
     const read = (options: CallOptions): Promise<Page<RangeEntry>> =>
-      clerk["rangeWithTtls"]({ prefix, cursor: from, ...options });
+      rangeWithTtls(clerk, { prefix, cursor: from, ...options });
     const page: Page<RangeEntry> = await call(context, "export", prefix, read);
     print(page.entries);
     cursor = page.cursor;

@@ -27,6 +27,8 @@ export interface Deployment {
 
 /** A plain or sharded store. */
 export interface Store<Client extends Clerk | ShardClerk = Clerk | ShardClerk> extends Deployment {
+  /** The servers of a plain store. */
+  readonly addresses?: readonly string[];
   clerk(token?: string): Client;
   httpApi(): HttpApi;
   /** The number of watches that the servers hold. */
@@ -65,6 +67,7 @@ export function withPlainStore(test: (store: Store<Clerk>) => Promise<void>): Pr
     const { network, clock, random } = cluster.platform();
     await test({
       ...deploymentOf(cluster),
+      addresses: cluster.addresses,
       clerk: (token) => cluster.client("client", { token }),
       httpApi: () => new HttpApi(cluster.addresses, { network, clock, random, requireTokens: false }),
       watches: () => Promise.resolve(Number(cluster.server("n1").service.status().figures.watches)),

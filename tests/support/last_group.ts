@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { ShardController } from "../../kv/shards/client/controller.ts";
+import { internalChanges, type ShardController } from "../../kv/shards/client/controller.ts";
 import type { ReassignOptions } from "../../kv/shards/client/controller_options.ts";
 import type { GroupId, ShardChange } from "../../kv/shards/config.ts";
 import { leave } from "../../kv/shards/config_changes.ts";
@@ -15,5 +15,5 @@ export function leaveEvenLast(
   groups: readonly GroupId[],
   options: ReassignOptions = {},
 ): Promise<ShardChange> {
-  return controller["reassign"]((configuration) => leave(configuration, groups), options);
+  return internalChanges.of(controller).reassign((configuration) => leave(configuration, groups), options);
 }

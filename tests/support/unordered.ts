@@ -3,11 +3,12 @@
  *
  * @module
  */
+import { coreOf } from "../../kv/client/core.ts";
 import type { Clerk } from "../../kv/mod.ts";
 
 /** Makes a Clerk send its calls on one key as if each had a key of its own. */
 export function unordered(clerk: Clerk): Clerk {
-  // The Clerk of an earlier release may keep no order.
-  clerk["order"]?.disable();
+  // The Clerk of an earlier release has no core, and may keep no order.
+  (coreOf(clerk) ?? clerk).order?.disable();
   return clerk;
 }

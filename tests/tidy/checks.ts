@@ -196,6 +196,17 @@ export function bannedNames(sources: Source[], rules: Record<string, RegExp>): s
   );
 }
 
+/** Reports each `object["name"]` whose name some class declares protected or private. TypeScript allows that. */
+export function privacyBypasses(sources: Source[]): string[] {
+  const declaration = /\b(?:protected|private)(?: (?:static|abstract|override|readonly|async|get|set))* \*?(\w+)/g;
+  const names = sources.flatMap(({ text }) => [...codeOf(text).matchAll(declaration)].map(([, name]) => name));
+  const index = `\\["(?:${[...new Set(names)].join("|")})"\\]`;
+  // After a capitalized name, the brackets select from a type, unless a call follows.
+  const pattern = new RegExp(`(?:\\b[a-z]\\w*|[)\\]!]|\\?\\.)${index}|${index}\\(`);
+  const message = "Cannot index an object to get past its privacy; pass what the module needs";
+  return sources.flatMap((source) => occurrences(source, codeOf(source.text, { keepStrings: true }), pattern, message));
+}
+
 /** Reports members of a `DisposableStack` that the polyfill in `tools/runtime.ts` lacks. */
 export function missingFromPolyfill(sources: Source[]): string[] {
   const message =

@@ -12,6 +12,7 @@ import {
   machinePaths,
   missingFiles,
   missingFromPolyfill,
+  privacyBypasses,
   skippedTests,
   unreachable,
   unusedRules,
@@ -132,6 +133,15 @@ Deno.test("tidy: members that the polyfill of DisposableStack lacks are found", 
   for (const line of wrong) assertEquals(missingFromPolyfill([fixture("a.ts", line)]).length, 1, line);
   const fine = "using stack = new DisposableStack(); stack.use(file); stack[Symbol.dispose](); other.defer(close);";
   assertEquals(missingFromPolyfill([fixture("a.ts", fine)]), []);
+});
+
+Deno.test("tidy: indexing that gets past privacy is found", () => {
+  const owner = fixture("a.ts", "class A { protected readonly order = 1; private static async open() {} }");
+  for (const line of ['a["order"]', 'this.#a?.["order"]', 'make()["order"]', 'A["open"]()']) {
+    assertEquals(privacyBypasses([owner, fixture("b.ts", line)]).length, 1, line);
+  }
+  const fine = ['type Order = B["order"];', 'options["limit"]', 'const key = ["order"];', '// a["order"]'];
+  assertEquals(privacyBypasses([owner, fixture("b.ts", ...fine)]), []);
 });
 
 Deno.test("tidy: skipped tests are found", () => {

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { type JsonEntry, jsonEntryOf } from "./json_results.ts";
-import type { Watch, WatchEvent } from "../watches/watch.ts";
+import { type JsonEntry, jsonEntryOf } from "../json.ts";
+import { type Watch, type WatchEvent, withoutInternalKeys } from "../watches/watch.ts";
 
 /** A {@link WatchEvent} with parsed values. */
 export type JsonWatchEvent<Type = unknown> =
@@ -24,7 +24,7 @@ export class JsonWatch<Type = unknown> implements AsyncIterableIterator<JsonWatc
    * @internal
    */
   constructor(watch: Watch) {
-    this.#watch = watch["ofData"]();
+    this.#watch = withoutInternalKeys(watch);
     this.started = watch.started;
   }
 

@@ -37,12 +37,12 @@ interface Round {
  * @internal
  */
 export class RenewalRounds {
-  readonly #clock: () => Clock;
+  readonly #clock: Clock;
   readonly #shardOf: (lock: string) => number;
   /** The rounds that take further members, by slot. */
   readonly #open = new Map<string, Round>();
 
-  constructor(clock: () => Clock, shardOf: (lock: string) => number = () => 0) {
+  constructor(clock: Clock, shardOf: (lock: string) => number = () => 0) {
     this.#clock = clock;
     this.#shardOf = shardOf;
   }
@@ -66,7 +66,7 @@ export class RenewalRounds {
   }
 
   #startAt(round: Round, dueMs: number): void {
-    const clock = this.#clock();
+    const clock = this.#clock;
     round.dueMs = dueMs;
     round.timer?.cancel();
     round.timer = clock.after(Math.max(0, dueMs - clock.monotonicMs()), () => {

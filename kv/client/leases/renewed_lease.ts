@@ -12,7 +12,8 @@
  */
 import { checks } from "../checks.ts";
 import { ClerkError, isReplaced } from "../errors.ts";
-import { closedError, type Lifetime, lifetimeOf, whenGone } from "../lifetime.ts";
+import { Internals } from "../internals.ts";
+import { closedError, type Lifetime, whenGone } from "../lifetime.ts";
 import type { CallOptions, InternalCallOptions } from "../options.ts";
 import type { RenewalRounds } from "./renewal_rounds.ts";
 import type { Clock, Timer } from "../../../raft/common/ports/clock.ts";
@@ -36,12 +37,15 @@ const marginMs = 2;
 /** Why a lease is lost when its client closes. */
 export const closedReason = "its client was closed";
 
-interface RenewedLeaseOptions {
+/** The part of a client's core that renews its leases. */
+interface RenewingCore {
   readonly clock: Clock;
-  /** The lifetime of the client that renews the lease. */
   readonly lifetime: Lifetime;
-  /** The rounds of that client. */
-  readonly rounds: RenewalRounds;
+  readonly renewalRounds: RenewalRounds;
+}
+
+interface RenewedLeaseOptions {
+  readonly core: RenewingCore;
   /** The lock that the lease belongs to, if any. */
   readonly lock?: string;
   /** The duration of the lease, in milliseconds. Each renewal restarts it. */
@@ -56,6 +60,16 @@ interface RenewedLeaseOptions {
   readonly lost: (reason: string) => ClerkError;
 }
 
+/** What Balsa's own holders can do with a {@link RenewedLease}. */
+interface RenewalControls {
+  /** Called after each renewal. */
+  onRenewal: (() => void) | null;
+  /** Stops the renewals without releasing the lease. */
+  stop(): void;
+}
+
+export const renewalControls: Internals<RenewedLease, RenewalControls> = new Internals("lease");
+
 /** A held lease. It is renewed until it is released or lost. */
 export abstract class RenewedLease implements AsyncDisposable {
   readonly #options: RenewedLeaseOptions;
@@ -68,12 +82,7 @@ export abstract class RenewedLease implements AsyncDisposable {
   #leaveClient = (): void => {};
   readonly #leaveServer: (() => void) | undefined;
   readonly #closing = new Closing();
-  /**
-   * Functions to call after each renewal.
-   *
-   * @internal
-   */
-  protected readonly renewalListeners: Set<() => void> = new Set();
+  readonly #controls: RenewalControls = { onRenewal: null, stop: () => this.#stopRenewing() };
 
   /**
    * Starts renewing the lease.
@@ -82,10 +91,11 @@ export abstract class RenewedLease implements AsyncDisposable {
    */
   constructor(options: RenewedLeaseOptions) {
     this.#options = options;
+    renewalControls.attach(this, this.#controls);
     this.#expiresAtMs = options.sentAtMs + options.durationMs;
     this.#renewAfter(options.sentAtMs, renewalShare * options.durationMs);
-    this.#leaveServer = options.lifetime.server?.onGone(() => this.#lose("its server was closed"));
-    this.#leaveClient = options.lifetime.onEnd(() => this.#onClose());
+    this.#leaveServer = options.core.lifetime.server?.onGone(() => this.#lose("its server was closed"));
+    this.#leaveClient = options.core.lifetime.onEnd(() => this.#onClose());
   }
 
   /** Whether the lease is still held, according to this client's clock. */
@@ -99,7 +109,7 @@ export abstract class RenewedLease implements AsyncDisposable {
    * earlier. The value keeps counting down after the lease is lost or released.
    */
   get remainingMs(): number {
-    return Math.max(0, this.#expiresAtMs - this.#options.clock.monotonicMs());
+    return Math.max(0, this.#expiresAtMs - this.#options.core.clock.monotonicMs());
   }
 
   /**
@@ -121,9 +131,9 @@ export abstract class RenewedLease implements AsyncDisposable {
       throw closedError("release the lock or lease");
     }
     if (this.#hasEnded) return false;
-    this.stopRenewing();
+    this.#stopRenewing();
     const timeoutMs = this.remainingMs;
-    const { end, clock } = this.#options;
+    const { end, core: { clock } } = this.#options;
     try {
       return timeoutMs > 0 && await end({ timeoutMs, ...options, sinceMs: clock.monotonicMs() });
     } catch (error) {
@@ -132,12 +142,7 @@ export abstract class RenewedLease implements AsyncDisposable {
     }
   }
 
-  /**
-   * Stops the renewals without releasing the lease, so that another program can take over renewing it.
-   *
-   * @internal
-   */
-  protected stopRenewing(): void {
+  #stopRenewing(): void {
     this.#isReleased = true;
     this.#stop();
   }
@@ -162,11 +167,11 @@ export abstract class RenewedLease implements AsyncDisposable {
 
   #renewAfter(sinceMs: number, delayMs: number): void {
     const schedule = { dueMs: sinceMs + delayMs, toleranceMs: earlyShare * delayMs, lock: this.#options.lock };
-    this.#timer = this.#options.rounds.join(schedule, () => void this.#renew());
+    this.#timer = this.#options.core.renewalRounds.join(schedule, () => void this.#renew());
   }
 
   async #renew(): Promise<void> {
-    const { clock, durationMs, renew, lifetime } = this.#options;
+    const { core: { clock, lifetime }, durationMs, renew } = this.#options;
     const sentAtMs = clock.monotonicMs();
     const timeoutMs = this.#expiresAtMs - sentAtMs;
     if (timeoutMs <= 0) return this.#lose("the lease has expired");
@@ -181,7 +186,7 @@ export abstract class RenewedLease implements AsyncDisposable {
       }
       this.#expiresAtMs = sentAtMs + durationMs;
       this.#renewAfter(sentAtMs, renewalShare * durationMs);
-      for (const listener of this.renewalListeners) listener();
+      this.#controls.onRenewal?.();
     } catch (error) {
       // The other cluster does not know the lease, and may already have granted the lock to another client.
       if (isReplaced(error)) this.#expiresAtMs = -Infinity;
@@ -214,7 +219,6 @@ export abstract class RenewedLease implements AsyncDisposable {
 
 /** The part of a Clerk that a lease uses. */
 interface LeaseClerk {
-  readonly clock: Clock;
   keepLeaseAlive(lease: number, options?: CallOptions): Promise<void>;
   revokeLease(lease: number, options?: CallOptions): Promise<number>;
 }
@@ -234,17 +238,9 @@ export class HeldLease extends RenewedLease {
    *
    * @internal
    */
-  constructor(
-    clerk: LeaseClerk,
-    rounds: RenewalRounds,
-    id: number,
-    ttlMs: number,
-    sentAtMs: number,
-  ) {
+  constructor(clerk: LeaseClerk, core: RenewingCore, id: number, ttlMs: number, sentAtMs: number) {
     super({
-      clock: clerk.clock,
-      lifetime: lifetimeOf(clerk),
-      rounds,
+      core,
       durationMs: ttlMs,
       sentAtMs,
       renew: (options) => wasAlive(clerk.keepLeaseAlive(id, options)),

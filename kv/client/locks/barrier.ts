@@ -14,8 +14,9 @@
  *
  * @module
  */
-import { assertClerk, checks } from "../checks.ts";
+import { checks } from "../checks.ts";
 import type { Clerk } from "../clerk.ts";
+import { assertClerk, coreOf } from "../core.ts";
 import { ClerkError, invalidArgument } from "../errors.ts";
 import type { CallOptions } from "../options.ts";
 import { poll } from "../shared_time.ts";
@@ -90,7 +91,7 @@ export class Barrier {
     const timeoutReason = "the other participants have not entered";
     let hasEntered = false;
     try {
-      this.#round = await poll(this.#clerk, { ...options, attempt, timeoutReason }, async (limits) => {
+      this.#round = await poll(coreOf(this.#clerk), { ...options, attempt, timeoutReason }, async (limits) => {
         // If the previous round is still open, wait until it closes.
         if (!hasEntered) hasEntered = await this.#tryEnter(limits);
         return hasEntered ? await this.#roundIfOpen(limits) : undefined;
@@ -111,7 +112,7 @@ export class Barrier {
     const attempt = `leave barrier ${quote(this.name)}`;
     const timeoutReason = "the other participants have not left";
     let hasLeft = false;
-    await poll(this.#clerk, { ...options, attempt, timeoutReason }, async (limits) => {
+    await poll(coreOf(this.#clerk), { ...options, attempt, timeoutReason }, async (limits) => {
       if (!hasLeft) await this.#clerk.delete(this.#ownKey, limits);
       hasLeft = true;
       if (await this.#clerk.get(this.#openKey, limits) !== round) return true;

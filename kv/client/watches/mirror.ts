@@ -4,11 +4,11 @@
  * @module
  */
 import { callKinds, checkOf } from "../checks.ts";
+import { coreOf } from "../core.ts";
 import { ClerkError } from "../errors.ts";
 import { fromJson } from "../json.ts";
-import type { Lifetime } from "../lifetime.ts";
 import { type CallOptions, checkedTimeout } from "../options.ts";
-import type { Watch, WatchEvent, WatchOptions } from "./watch.ts";
+import { progressOf, type Watch, type WatchEvent, type WatchOptions, withoutInternalKeys } from "./watch.ts";
 import { copyOfValue, type Value, valuesEqual } from "../../values.ts";
 import { quote } from "../../../raft/common/encoding/truncate.ts";
 import { type Clock, SharedTimer, type Timer } from "../../../raft/common/ports/clock.ts";
@@ -29,7 +29,6 @@ export interface MirrorOptions extends CallOptions {
 /** The parts of a Clerk that a {@link Mirror} uses. */
 interface MirrorClerk {
   readonly clock: Clock;
-  readonly lifetime: Lifetime;
   watch(target: { readonly prefix: string }, options: WatchOptions): Watch;
 }
 
@@ -43,6 +42,32 @@ const mirrorCheck = checkOf<MirrorOptions>({ onChange: "function", onStale: "fun
 const graceMs = 2_000;
 /** Interval between two checks for {@link MirrorOptions.onStale}, in milliseconds. */
 const checkMs = 500;
+
+/** See `Clerk.mirror`. */
+export async function openMirror(
+  clerk: MirrorClerk,
+  target: { readonly prefix: string },
+  options: MirrorOptions,
+): Promise<Mirror> {
+  mirrorCheck.assert("mirror()", options, { target: [target, targetCheck] });
+  const { signal } = options;
+  const timeoutMs = checkedTimeout(options.timeoutMs ?? coreOf(clerk).defaultTimeoutMs);
+  const { prefix } = target;
+  const watch = withoutInternalKeys(clerk.watch({ prefix }, { snapshot: "first", ...signal && { signal } }));
+  let isLate = false;
+  const timer = timeoutMs === Infinity ? null : clerk.clock.after(timeoutMs, () => {
+    isLate = true;
+    void watch.return();
+  });
+  try {
+    const { value } = await watch.next().catch((error) => isLate ? { value: undefined } : Promise.reject(error));
+    if (value !== undefined && !isLate) return new Mirror(clerk, prefix, watch, value, options);
+    const problem = `the keys were not read within ${timeoutMs} ms; check the servers, or raise timeoutMs`;
+    throw new ClerkError("timeout", `Cannot mirror the prefix ${quote(prefix)}: ${problem}`);
+  } finally {
+    timer?.cancel();
+  }
+}
 
 /**
  * A read-only map of the keys with a prefix; see `Clerk.mirror`. Reads are synchronous, and lag slightly behind the
@@ -60,13 +85,13 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
   #values = new Map<string, Value>();
   #wasStale = false;
 
-  private constructor(
-    { clock, lifetime }: MirrorClerk,
-    prefix: string,
-    watch: Watch,
-    first: WatchEvent,
-    options: MirrorOptions,
-  ) {
+  /**
+   * Created by `Clerk.mirror`.
+   *
+   * @internal
+   */
+  constructor(clerk: MirrorClerk, prefix: string, watch: Watch, first: WatchEvent, options: MirrorOptions) {
+    const { clock, lifetime } = coreOf(clerk);
     this.#prefix = prefix;
     this.#clock = clock;
     this.#watch = watch;
@@ -78,42 +103,11 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
   }
 
   /**
-   * Called by `Clerk.mirror`.
-   *
-   * @internal
-   */
-  protected static async open(
-    clerk: MirrorClerk,
-    target: { readonly prefix: string },
-    options: MirrorOptions,
-    defaultTimeoutMs: number,
-  ): Promise<Mirror> {
-    mirrorCheck.assert("mirror()", options, { target: [target, targetCheck] });
-    const { signal } = options;
-    const timeoutMs = checkedTimeout(options.timeoutMs ?? defaultTimeoutMs);
-    const { prefix } = target;
-    const watch = clerk.watch({ prefix }, { snapshot: "first", ...signal && { signal } })["ofData"]();
-    let isLate = false;
-    const timer = timeoutMs === Infinity ? null : clerk.clock.after(timeoutMs, () => {
-      isLate = true;
-      void watch.return();
-    });
-    try {
-      const { value } = await watch.next().catch((error) => isLate ? { value: undefined } : Promise.reject(error));
-      if (value !== undefined && !isLate) return new Mirror(clerk, prefix, watch, value, options);
-      const problem = `the keys were not read within ${timeoutMs} ms; check the servers, or raise timeoutMs`;
-      throw new ClerkError("timeout", `Cannot mirror the prefix ${quote(prefix)}: ${problem}`);
-    } finally {
-      timer?.cancel();
-    }
-  }
-
-  /**
    * Whether the mirror may have missed changes, because it has lost the cluster or has ended. It notices an outage within
    * about 12 seconds, and catches up by itself afterwards.
    */
   get isStale(): boolean {
-    return this.#ended.signal.aborted || this.#clock.monotonicMs() > this.#watch["progress"].dueMs + graceMs;
+    return this.#ended.signal.aborted || this.#clock.monotonicMs() > progressOf(this.#watch).dueMs + graceMs;
   }
 
   /**

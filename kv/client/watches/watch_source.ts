@@ -11,7 +11,8 @@ import type { RangeEntry } from "../../operations/answers.ts";
 import type { WatchPosition, WatchReading, WatchSelection } from "../../state/watches.ts";
 import type { Clock } from "../../../raft/common/ports/clock.ts";
 
-interface StoreClient {
+/** The part of a client that reads the snapshots of its watches. */
+export interface PageReader {
   readonly clock: Clock;
   range(options: RangeOptions & InternalCallOptions): Promise<Page<RangeEntry>>;
 }
@@ -20,11 +21,11 @@ interface StoreClient {
 export class StoreWatchSource implements WatchSource {
   readonly #selection: WatchSelection;
   readonly #poller: WatchPoller;
-  readonly #client: StoreClient;
+  readonly #client: PageReader;
   /** See {@link WatchProgress}. */
   #dueMs = Infinity;
 
-  constructor(selection: WatchSelection, poller: WatchPoller, client: StoreClient) {
+  constructor(selection: WatchSelection, poller: WatchPoller, client: PageReader) {
     this.#selection = selection;
     this.#poller = poller;
     this.#client = client;

@@ -5,9 +5,10 @@
  */
 import { checks } from "../../client/checks.ts";
 import { ClerkError } from "../../client/errors.ts";
+import { Internals } from "../../client/internals.ts";
 import { closedError } from "../../client/lifetime.ts";
 import type { CallOptions, LeaseOptions } from "../../client/options.ts";
-import { closedReason, type HeldLease } from "../../client/leases/renewed_lease.ts";
+import { closedReason, type HeldLease, renewalControls } from "../../client/leases/renewed_lease.ts";
 import { type Operation, stepsOf, unwrapped } from "../../operations/mod.ts";
 import type { Step } from "../../operations/steps.ts";
 
@@ -22,6 +23,16 @@ export interface ShardsLeaseOptions {
   /** Called once, when the lease is released or lost. */
   readonly onEnded: () => void;
 }
+
+/** How a `ShardClerk` handles the per-shard leases of a {@link ShardsLease}. */
+export interface LeaseParts {
+  /** Returns the id of the lease at a shard, granting it there if needed; null if the lease is no longer held. */
+  idAt(shard: number, options: CallOptions): Promise<number | null>;
+  /** Reports the lease as lost because its client was closed, and leaves it to expire at all shards. */
+  abandon(): void;
+}
+
+export const leaseParts: Internals<ShardsLease, LeaseParts> = new Internals("shardsLease");
 
 /**
  * A lease in a sharded store; see `ShardClerk.lease`. Keys that are attached to the lease exist as long as it is held.
@@ -50,6 +61,7 @@ export class ShardsLease implements AsyncDisposable {
     this.id = options.id;
     this.ttlMs = options.ttlMs;
     this.#options = options;
+    leaseParts.attach(this, { idAt: (shard, limits) => this.#idAt(shard, limits), abandon: () => this.#abandon() });
   }
 
   /** Whether the lease is still held at all shards, by this client's clock. */
@@ -84,12 +96,7 @@ export class ShardsLease implements AsyncDisposable {
     await Promise.all([...this.#leases.values()].map((lease) => lease[Symbol.asyncDispose]()));
   }
 
-  /**
-   * Returns the id of this lease at a shard, granting it there if needed; null if the lease is no longer held.
-   *
-   * @internal
-   */
-  protected async idAt(shard: number, options: CallOptions): Promise<number | null> {
+  async #idAt(shard: number, options: CallOptions): Promise<number | null> {
     if (!this.isHeld) return null;
     const known = this.#leases.get(shard);
     if (known !== undefined) return known.id;
@@ -108,15 +115,10 @@ export class ShardsLease implements AsyncDisposable {
     return first?.id ?? null;
   }
 
-  /**
-   * Reports the lease as lost because its client was closed, and leaves it to expire at all shards.
-   *
-   * @internal
-   */
-  protected abandon(): void {
+  #abandon(): void {
     this.#wasHeldAtClose = true;
     this.#end();
-    for (const lease of this.#leases.values()) lease["stopRenewing"]();
+    for (const lease of this.#leases.values()) renewalControls.of(lease).stop();
     this.#lost.abort(new ClerkError("leaseLost", `The lease is lost: ${closedReason}`));
   }
 

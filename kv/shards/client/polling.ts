@@ -4,7 +4,7 @@
  * @module
  */
 import type { CallOptions } from "../../client/options.ts";
-import { closedError, lifetimeOf } from "../../client/lifetime.ts";
+import { closedError } from "../../client/lifetime.ts";
 import { pause, type SharedDeadline, type WaitingClient } from "../../client/shared_time.ts";
 import type { GroupWait } from "../reports.ts";
 import type { Clock } from "../../../raft/common/ports/clock.ts";
@@ -28,7 +28,7 @@ export async function sleepBetweenPolls(
   const remainingMs = sinceMs + timeoutMs - client.clock.monotonicMs();
   const isLate = remainingMs <= settlePollMs + pollMs;
   await pause(client, isLate ? Math.max(0, remainingMs) : settlePollMs, signal);
-  if (lifetimeOf(client).hasEnded) throw closedError("wait for the groups");
+  if (client.lifetime.hasEnded) throw closedError("wait for the groups");
   return isLate || signal?.aborted === true;
 }
 

@@ -16,7 +16,7 @@
 import { ClerkError } from "../../client/errors.ts";
 import type { GetOptions } from "../../client/options.ts";
 import { expectAnswer } from "../../client/results.ts";
-import type { StoreCalls } from "../../client/store_calls.ts";
+import type { StoreCore } from "../../client/store_core.ts";
 import { maxManyKeys } from "../../limits.ts";
 import type { KvAnswer } from "../../operations/answers.ts";
 import type { PageQuery, SpanningQuery } from "../../operations/queries.ts";
@@ -41,11 +41,11 @@ export class SpanningReads {
   /** The route of the calls of each shard that has a client. */
   readonly routes: Map<number, ShardRoute> = new Map();
   readonly #router: ShardRouter;
-  readonly #clientOf: (shard: number) => StoreCalls;
+  readonly #clientOf: (shard: number) => StoreCore;
   /** Whether the last page with values was full in bytes. Each group would then send a whole page for the next. */
   #hasLargeValues = false;
 
-  constructor(router: ShardRouter, clientOf: (shard: number) => StoreCalls) {
+  constructor(router: ShardRouter, clientOf: (shard: number) => StoreCore) {
     this.#router = router;
     this.#clientOf = clientOf;
   }
@@ -115,7 +115,7 @@ export class SpanningReads {
   async #ask(shards: Shards, query: SpanningQuery, options: GetOptions): Promise<Reading> {
     const [first = 0] = shards;
     const client = this.#clientOf(first);
-    if (shards.length === 1) return await client["ask"](query, options, (answer) => ({ answer, omitted: [] }));
+    if (shards.length === 1) return await client.ask(query, options, (answer) => ({ answer, omitted: [] }));
     const none = { answer: null, omitted: shards };
     const { version = Infinity } = this.routes.get(first)?.channel.current?.client.server ?? {};
     if (version < acrossShardsSince) return none;
@@ -123,7 +123,7 @@ export class SpanningReads {
     const flags = new Uint8Array(Math.max(...shards) + 1);
     for (const shard of shards) flags[shard] = 1;
     try {
-      return await client["ask"]({ kind: "acrossShards", group, shards: flags, queries: [query] }, options, (reply) => {
+      return await client.ask({ kind: "acrossShards", group, shards: flags, queries: [query] }, options, (reply) => {
         const { shards: read, answers: [answer = null] } = expectAnswer("acrossShards", reply);
         if (shards.some((shard) => read[shard] && this.#groupOf(shard) !== group)) return none;
         return { answer, omitted: shards.filter((shard) => !read[shard]) };

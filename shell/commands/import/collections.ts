@@ -4,10 +4,10 @@
  *
  * @module
  */
-import type { KeyCalls } from "../../../mod.ts";
 import {
   catalogSuffix,
   ClerkError,
+  coreOf,
   describeFailure,
   findFailure,
   findIndex,
@@ -81,12 +81,13 @@ export class ImportedCollections {
 
 /** Waits until a collection has the indexes of an imported catalog, and returns the problems. */
 async function build(context: ShellContext, name: string, imported: ImportedKey["value"]): Promise<string[]> {
-  const clerk: KeyCalls = context.clerk;
   const wanted = parseCatalog(imported)?.indexes ?? [];
   if (wanted.length === 0) return [];
+  const { clerk } = context;
+  const core = coreOf(clerk);
   const operation = { kind: "buildIndexes", key: `${name}/` } as const;
   try {
-    while (await call(context, "import", "", (options) => clerk["execute"](operation, options, numberOf)) > 0);
+    while (await call(context, "import", "", (options) => core.execute(operation, options, numberOf)) > 0);
   } catch (error) {
     if (!(error instanceof ClerkError && error.code === "invalid")) throw error;
     context.output.note(`${error.message}. Until then, the program's sync() builds them`);

@@ -30,7 +30,7 @@ export const greet: OperationDefinition<Greet> = {
 
 const method = `
   greet(key: string, options: CallOptions = {}): Promise<number> {
-    return this.execute({ kind: "greet", key }, options, results.numberOf);
+    return this.#core.execute({ kind: "greet", key }, options, results.numberOf);
   }
 `;
 

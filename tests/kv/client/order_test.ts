@@ -4,6 +4,7 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { stub } from "@std/testing/mock";
+import { coreOf } from "../../../kv/client/core.ts";
 import { collection } from "../../../kv/collections/mod.ts";
 import type { Clerk, ShardClerk } from "../../../kv/mod.ts";
 import { CallOrder } from "../../../raft/rsm/service/client/order/call_order.ts";
@@ -286,8 +287,8 @@ for (const [kind, withStore] of Object.entries(stores)) {
       for (const [puts, getsPerPut] of [[1, 1_000], [500, 1]] as const) {
         // A search along the key's calls reads the access of each.
         let visits = 0;
-        const take = clerk["order"].take.bind(clerk["order"]);
-        using _counted = stub(clerk["order"], "take", (claims, isForOneRequest) => {
+        const take = coreOf(clerk).order.take.bind(coreOf(clerk).order);
+        using _counted = stub(coreOf(clerk).order, "take", (claims, isForOneRequest) => {
           for (const claim of claims) {
             const { access } = claim;
             Object.defineProperty(claim, "access", { get: () => (visits++, access) });

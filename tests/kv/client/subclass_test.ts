@@ -4,12 +4,14 @@ import { Clerk } from "../../../mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 
-Deno.test("a subclass of Clerk with the fields `servers` and `queue` reads a snapshot", async () => {
+Deno.test("a subclass of Clerk with fields such as `servers` and `order` reads a snapshot", async () => {
   using simulation = new Simulation({ seed: 1 });
   const cluster = new KvCluster(simulation);
   class OwnClerk extends Clerk {
     servers = cluster.addresses;
     queue = [];
+    order = "asc";
+    lifetime = 0;
   }
   await simulation.run(async () => {
     await cluster.startAll();

@@ -1,27 +1,13 @@
 /** A bundler or a hot reload may load Balsa twice. A transaction must then write nothing by halves. */
 import { assertEquals, assertMatch } from "@std/assert";
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { fileURLToPath, pathToFileURL } from "node:url";
 import { transact } from "../../../kv/collections/mod.ts";
 import { inQueueWorld } from "../client/queue/world.ts";
 import { emailsOf, errorOf, name, usersOf } from "./shop.ts";
-
-/** Loads the files of collections again. The layers below them stay shared, because they know no transaction. */
-async function importCopy(): Promise<typeof import("../../../kv/collections/mod.ts")> {
-  const source = new URL("../../../kv/collections/", import.meta.url);
-  using stack = new DisposableStack();
-  const copy = stack.adopt(mkdtempSync(`${tmpdir()}/balsa-copy-`), (path) => rmSync(path, { recursive: true }));
-  cpSync(fileURLToPath(source), copy, { recursive: true });
-  for (const { name } of Deno.readDirSync(copy)) {
-    const text = Deno.readTextFileSync(`${copy}/${name}`);
-    Deno.writeTextFileSync(`${copy}/${name}`, text.replaceAll('from "../', `from "${source}../`));
-  }
-  return await import(pathToFileURL(`${copy}/mod.ts`).href);
-}
+import { importCopy } from "../../support/second_copy.ts";
 
 Deno.test("collections: a call in the transaction of another copy is refused, with and without its tx", async () => {
-  const copy = await importCopy();
+  // The layers below stay shared, because they know no transaction.
+  const copy = await importCopy<typeof import("../../../kv/collections/mod.ts")>("kv/collections/");
   await inQueueWorld(async ({ clerk }) => {
     const users = usersOf(clerk);
     const refusals = [

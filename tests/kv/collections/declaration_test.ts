@@ -1,5 +1,6 @@
 /** Which calls create a collection, and what its declared indexes refuse before they are built. */
 import { assertEquals, assertMatch } from "@std/assert";
+import { coreOf } from "../../../kv/client/core.ts";
 import { collection, transact } from "../../../kv/collections/mod.ts";
 import { errorOf, name, outcomeOf, red, test, testBoth } from "./shop.ts";
 
@@ -20,8 +21,8 @@ testBoth("no read creates a collection", async (users, { clerk }) => {
 
 test("a stale query of a collection without records needs no leader", async (users, { clerk }) => {
   const given = new Set();
-  const ask = clerk["ask"].bind(clerk);
-  clerk["ask"] = (query, options, toResult) => given.add(options.consistency) && ask(query, options, toResult);
+  const ask = coreOf(clerk).ask.bind(coreOf(clerk));
+  coreOf(clerk).ask = (query, options, toResult) => given.add(options.consistency) && ask(query, options, toResult);
   assertEquals([await users.count({ ...red, consistency: "stale" }), [...given]], [0, ["stale"]]);
 });
 

@@ -1,5 +1,6 @@
 /** `list`, `scan`, `count` and `getBy`. */
 import { assertEquals, assertMatch } from "@std/assert";
+import { coreOf } from "../../../kv/client/core.ts";
 import { Handle, indexOf } from "../../../kv/collections/handle.ts";
 import { collection, typed } from "../../../kv/collections/mod.ts";
 import { pagesOf as boundPages } from "../../../kv/collections/ranges.ts";
@@ -125,8 +126,8 @@ testBoth("every read takes a consistency, and a stale one still builds its index
   const ada = await users.insert({ id: "a", email: "a", team: "red" });
   assertEquals(await users.count({ ...red, consistency: "stale" }), 1);
   const given = [];
-  const ask = clerk["ask"].bind(clerk);
-  clerk["ask"] = (query, options, toResult) => given.push(options.consistency) && ask(query, options, toResult);
+  const ask = coreOf(clerk).ask.bind(coreOf(clerk));
+  coreOf(clerk).ask = (query, options, toResult) => given.push(options.consistency) && ask(query, options, toResult);
   for (const consistency of ["stale", "lease"]) {
     const found = await Promise.all([
       users.get("a", { consistency }),

@@ -1,6 +1,7 @@
 /** What the tests of collections share. They run in virtual time, on a store with a quota of 1 MiB. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { assertRejects } from "@std/assert";
+import { coreOf } from "../../../kv/client/core.ts";
 import { type Collection, collection, type CollectionError, typed } from "../../../kv/collections/mod.ts";
 import type { KeyCalls } from "../../../mod.ts";
 import { slow } from "../../support/slow.ts";
@@ -49,10 +50,11 @@ export function requestsOf(clerk: KeyCalls): string[] {
   return kinds;
 }
 
-/** Calls `after` with each request of that method, before its caller gets the answer. */
+/** Calls `after` with each request of that method of a Clerk or its core, before its caller gets the answer. */
 export function afterEach(clerk: KeyCalls, method: string, after: (request, answer) => unknown): void {
-  const send = clerk[method].bind(clerk);
-  clerk[method] = async (request, ...rest) => {
+  const owner = method in clerk ? clerk : coreOf(clerk);
+  const send = owner[method].bind(owner);
+  owner[method] = async (request, ...rest) => {
     const answer = await send(request, ...rest);
     await after(request, answer);
     return answer;

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { coreOf } from "../../../kv/client/core.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { Clerk, ShardClerk } from "../../../mod.ts";
 import { until } from "../../support/until.ts";
@@ -29,7 +30,7 @@ export type LockFacts = Record<`${"store" | "shards"} ${Stage}`, QueuedLock>;
 
 /** Executes an operation, and returns its outcome. A `Lock` would hide the ticket, and leave the queue at the end. */
 export function execute(clerk: Clerk | ShardClerk, operation: Operation): Promise<unknown> {
-  return (clerk as Clerk)["execute"](operation, {}, (outcome) => outcome);
+  return coreOf(clerk).execute(operation, {}, (outcome) => outcome);
 }
 
 /** Uses each operation of a queue, and stores the key `name` under the lock `name`. */

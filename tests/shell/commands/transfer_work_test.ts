@@ -1,5 +1,6 @@
 /** `scan`, `export` and `import` work on many keys at a time. */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { coreOf } from "../../../kv/client/core.ts";
 import { type Clerk, KvServer } from "../../../kv/mod.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { slow } from "../../support/slow.ts";
@@ -20,9 +21,9 @@ async function importRows(clerk: Clerk, rows: readonly string[], exitCode = 0): 
 slow.test("import makes a call for each batch, and scan, ls and export a write for each page", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
-  const execute = clerk["execute"].bind(clerk);
+  const execute = coreOf(clerk).execute.bind(coreOf(clerk));
   let calls = 0;
-  clerk["execute"] = (...args) => {
+  coreOf(clerk).execute = (...args) => {
     calls++;
     return execute(...args);
   };

@@ -8,7 +8,7 @@
 import { Clerk } from "../../../kv/client/clerk.ts";
 import { KvServer } from "../../../kv/kv_server.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
-import { ShardController } from "../../../kv/shards/client/controller.ts";
+import { internalChanges, ShardController } from "../../../kv/shards/client/controller.ts";
 import { controllerClusterName, shardOf } from "../../../kv/shards/config.ts";
 import { ShardServer } from "../../../kv/shards/server/server.ts";
 import type { Configuration } from "../../../raft/core/types.ts";
@@ -165,7 +165,7 @@ export class Store {
     // `ShardTokens` would generate a secret that differs between two runs of a seed.
     const token = `${name}.secret`;
     await using controller = this.#controller();
-    await controller["changeTokens"]({ kind: "add", ...rights, hash: presentedToken(token).hash });
+    await internalChanges.of(controller).changeTokens({ kind: "add", ...rights, hash: presentedToken(token).hash });
     await controller.settled();
     return token;
   }

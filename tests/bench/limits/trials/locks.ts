@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { KeyCalls } from "../../../../mod.ts";
+import { coreOf } from "../../../../kv/client/core.ts";
 import { until } from "../../../support/until.ts";
 import { clerkOf, scaled } from "../target.ts";
 import { assertRefused, stores, times, type Trial } from "../trial.ts";
@@ -84,7 +84,7 @@ export const lockTrials: readonly Trial[] = [{
     // Only the places in the queues: `lock()` would also poll for each.
     await times(100_000, 256, (at) => {
       const operation = { kind: "enqueueLock", name: nameOf(at % 20), leaseMs: longLeaseMs } as const;
-      return (clerk as KeyCalls)["execute"](operation, {}, (ticket) => assertEquals(typeof ticket, "number"));
+      return coreOf(clerk).execute(operation, {}, (ticket) => assertEquals(typeof ticket, "number"));
     });
     await assertRefused("storeFull", clerk.lock(nameOf(0)));
     return "100,000 places in 20 queues, without clients that poll";

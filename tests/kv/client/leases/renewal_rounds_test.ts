@@ -15,7 +15,7 @@ Deno.test("renewal rounds: a member runs once within its tolerance, unless it ha
   const { random } = simulation.process("client").start();
   const below = (limit: number): number => Math.floor(random.next() * limit);
   const clock = new ManualClock();
-  const rounds = new RenewalRounds(() => clock);
+  const rounds = new RenewalRounds(clock);
   const waiting = new Set<number>();
   const timers = [];
   for (let id = 0; id < 3_000; id++) {
@@ -38,7 +38,7 @@ Deno.test("renewal rounds: a member runs once within its tolerance, unless it ha
 
 Deno.test("renewal rounds: 256 members of one shard share a timer, which ends with the last of them", () => {
   const clock = new ManualClock();
-  const rounds = new RenewalRounds(() => clock, Number);
+  const rounds = new RenewalRounds(clock, Number);
   const locks = [...Array(257).fill("0"), "1"];
   const timers = locks.map((lock) => rounds.join({ dueMs: 5_000, toleranceMs: 100, lock }, () => {}));
   assertEquals(clock.pendingTimers, 3);
@@ -48,7 +48,7 @@ Deno.test("renewal rounds: 256 members of one shard share a timer, which ends wi
 
 Deno.test("renewal rounds: late renewals take the urgent connection together", async () => {
   const clock = new ManualClock();
-  const client = { clock, renewalRounds: new RenewalRounds(() => clock) };
+  const client = { clock, renewalRounds: new RenewalRounds(clock) };
   const stuck = () => new Promise<number>(() => {});
   const sendTimes = Array.from({ length: 20 }, () => {
     clock.stall(0.1);

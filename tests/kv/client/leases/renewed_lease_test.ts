@@ -8,13 +8,8 @@ import { ManualClock } from "../../../support/manual_clock.ts";
 
 function leaseOf(calls, ttlMs: number): HeldLease {
   const { clock } = calls;
-  return new HeldLease(
-    { ...calls, lifetime: new Lifetime() },
-    new RenewalRounds(() => clock),
-    1,
-    ttlMs,
-    clock.monotonicMs(),
-  );
+  const core = { clock, lifetime: new Lifetime(), renewalRounds: new RenewalRounds(clock) };
+  return new HeldLease(calls, core, 1, ttlMs, clock.monotonicMs());
 }
 
 Deno.test("isHeld turns false 2 ms before the lease ends, because cluster time is rounded", () => {

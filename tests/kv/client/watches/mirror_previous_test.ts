@@ -1,7 +1,8 @@
 /** The previous values that a mirror reports, for scripted changes. */
 import { assertEquals } from "@std/assert";
+import { clientCores } from "../../../../kv/client/core.ts";
 import { Lifetime } from "../../../../kv/client/lifetime.ts";
-import { Mirror } from "../../../../kv/client/watches/mirror.ts";
+import { openMirror } from "../../../../kv/client/watches/mirror.ts";
 import { Watch, type WatchOptions, type WatchSource, type WatchTarget } from "../../../../kv/client/watches/watch.ts";
 import type { WatchReading } from "../../../../kv/state/watches.ts";
 import { ClerkError } from "../../../../kv/client/errors.ts";
@@ -36,13 +37,14 @@ Deno.test("mirror: reports the values from before each command or snapshot", asy
   const watch = (target: WatchTarget, options: WatchOptions) =>
     new Watch(() => source, target, options, new Lifetime());
   const reports: unknown[] = [];
-  await using mirror = await Mirror.open(
-    { clock: new ManualClock(), lifetime: new Lifetime(), watch },
+  const clerk = { clock: new ManualClock(), watch };
+  clientCores.attach(clerk, { clock: clerk.clock, lifetime: new Lifetime(), defaultTimeoutMs: Infinity });
+  await using mirror = await openMirror(
+    clerk,
     { prefix: "" },
     {
       onChange: (keys, previous) => reports.push([keys.join(), Object.fromEntries(previous)]),
     },
-    Infinity,
   );
   await until("the mirror has ended", () => mirror.signal.aborted);
   assertEquals(reports, [

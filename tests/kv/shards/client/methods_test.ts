@@ -12,7 +12,7 @@ Deno.test("the guide lists exactly the methods of Clerk that ShardClerk lacks", 
   const listed = [...table.matchAll(/^\|[^|]*/gm)].flatMap(([cell]) =>
     [...cell.matchAll(/`(\w+)\(\)`/g)].map(([, name]) => name)
   );
-  const internal = ["servers", "putOpenKvEntries", "snapshotBatches"];
+  const internal = ["putOpenKvEntries"];
   const sharded = [...methodsOf(ShardClerk.prototype), ...internal];
   assertEquals(listed.sort(), methodsOf(Clerk.prototype).filter((name) => !sharded.includes(name)).sort());
 });

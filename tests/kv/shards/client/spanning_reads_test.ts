@@ -1,11 +1,11 @@
 /** Reads that ask each group once, and the cases in which shards are read alone. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { stub } from "@std/testing/mock";
+import type { StoreCore } from "../../../../kv/client/store_core.ts";
 import { ClerkError, type GetOptions, ShardClerk, ShardTokens } from "../../../../kv/mod.ts";
 import type { KvAnswer } from "../../../../kv/operations/answers.ts";
 import type { KvQuery } from "../../../../kv/operations/queries.ts";
 import type { ShardRouter } from "../../../../kv/shards/client/router.ts";
-import type { StoreCalls } from "../../../../kv/client/store_calls.ts";
 import { SpanningReads } from "../../../../kv/shards/client/spanning_reads.ts";
 import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
 import { maxCounter } from "../../../../raft/common/encoding/fields.ts";
@@ -204,7 +204,7 @@ Deno.test("shards: a group's answer is dropped if one of its shards was found at
   };
   const reads = new SpanningReads(
     { groupOf: (shard) => owners[shard] } as ShardRouter,
-    () => ({ ask }) as unknown as StoreCalls,
+    () => ({ ask }) as unknown as StoreCore,
   );
   assertEquals(await reads.read(countAll, configuration(1, 1, 1), {}), { kind: "count", count: 2 });
 });

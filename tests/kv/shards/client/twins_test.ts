@@ -1,7 +1,9 @@
 /** Every call that asks all shards, beside the same call on an unsharded store. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { stub } from "@std/testing/mock";
+import { coreOf } from "../../../../kv/client/core.ts";
 import { type Clerk, ClerkError, type Page, type ShardClerk } from "../../../../kv/mod.ts";
+import { rangeWithTtls } from "../../../../kv/shards/client/clerk.ts";
 import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { inWorld } from "../in_world.ts";
@@ -28,7 +30,7 @@ const calls: Record<string, (clerk: AnyClerk) => Promise<unknown>> = {
   "range, between keys": (clerk) => clerk.range({ from: "docs/105", to: "docs/125" }).then(pageOf),
   "range, empty": (clerk) => clerk.range({ prefix: "none" }).then(pageOf),
   "range, invalid limit": (clerk) => clerk.range({ limit: 20_000 }).catch(String),
-  "export": (clerk) => ("rangeWithTtls" in clerk ? clerk.rangeWithTtls() : clerk.range()).then(pageOf),
+  "export": (clerk) => (coreOf(clerk).isSharded ? rangeWithTtls(clerk) : clerk.range()).then(pageOf),
   "keys": (clerk) => clerk.keys().then(pageOf),
   "list": (clerk) => clerk.list({ prefix }).then(pageOf),
   "list, without values": (clerk) => clerk.list({ prefix, values: false }).then(pageOf),

@@ -1,6 +1,7 @@
 /** The order of a Clerk's calls on a key, against servers that refuse, delay and lose requests. */
 import { assert, assertEquals } from "@std/assert";
 import type { Clerk } from "../../../../../../kv/client/clerk.ts";
+import { coreOf } from "../../../../../../kv/client/core.ts";
 import type { ClerkError } from "../../../../../../kv/client/errors.ts";
 import { Callers } from "../../../../../../kv/http/callers.ts";
 import { type Action, FakeCluster, operationsIn, type Seen } from "../../../../../kv/fake_cluster.ts";
@@ -31,7 +32,7 @@ function test(name: string, run: (cluster: FakeCluster, clerk: Clerk) => Promise
     await clerk.put("k", "0");
     cluster.seen.length = 0;
     await run(cluster, clerk);
-    assert(clerk["order"].isIdle, "a place was left behind");
+    assert(coreOf(clerk).order.isIdle, "a place was left behind");
   });
 }
 

@@ -1,0 +1,156 @@
+/**
+ * The core of a client: its state, and the few ways in which its calls reach the servers.
+ *
+ * The public classes only check a call's arguments, build its operation or query, and pass that to their core. There are
+ * two cores. A `Clerk` has a `StoreCore`, which talks to one store. A `ShardClerk` has a `ShardsCore`, which routes each
+ * request to the `StoreCore` of a shard. Locks, queues, collections and the like keep the public client, so that their
+ * calls reach a tracer and a subclass's overrides. They get all else from {@link coreOf}.
+ *
+ * @module
+ */
+import { ClientCloser } from "./closing/client_closer.ts";
+import type { CallKind, ClosableClient } from "./closing/graceful_close.ts";
+import { ClerkError, invalidArgument } from "./errors.ts";
+import { hasKey, IdempotencyKeys, withoutKey } from "./idempotency.ts";
+import { Internals } from "./internals.ts";
+import { RenewalRounds } from "./leases/renewal_rounds.ts";
+import { Lifetime } from "./lifetime.ts";
+import { LockQueue } from "./locks/lock_queue.ts";
+import type { ClerkOptions, GetOptions, InternalWriteOptions, Page } from "./options.ts";
+import { claimsOf } from "./ordering.ts";
+import { inPlace } from "./places.ts";
+import { pageOf, type ToResult } from "./results.ts";
+import type { WatchSource } from "./watches/watch.ts";
+import type { PageReader } from "./watches/watch_source.ts";
+import { defaultPageKeys } from "../limits.ts";
+import type { KvAnswer, RangeEntry } from "../operations/answers.ts";
+import type { Operation } from "../operations/mod.ts";
+import type { KvQuery } from "../operations/queries.ts";
+import type { RecordsQuery } from "../operations/records.ts";
+import type { WatchSelection } from "../state/watches.ts";
+import type { Clock, Random } from "../../raft/common/ports/clock.ts";
+import type { ServiceWaitOptions } from "../../raft/rsm/service/client/contracts/options.ts";
+import { CallOrder } from "../../raft/rsm/service/client/order/call_order.ts";
+
+type CoreOptions =
+  & Pick<ClerkOptions, "idempotency" | "token">
+  & Required<Pick<ClerkOptions, "clock" | "random" | "timeoutMs">>;
+
+/**
+ * What both cores have in common; see the module comment.
+ *
+ * @internal
+ */
+export abstract class ClientCore implements ClosableClient {
+  abstract readonly isSharded: boolean;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** The default timeout of a call, in milliseconds. */
+  readonly defaultTimeoutMs: number;
+  /** Keeps the order of the client's calls on a key. */
+  readonly order: CallOrder;
+  readonly idempotency: IdempotencyKeys;
+  /** Ends when the client is closed. */
+  readonly lifetime: Lifetime = new Lifetime();
+  /** Lets the renewals of locks, leases and waiters share requests. */
+  readonly renewalRounds: RenewalRounds;
+  /** Lets a `Lock` wait in the lock's queue. */
+  readonly lockQueue: LockQueue = new LockQueue(this);
+  readonly closer: ClientCloser;
+
+  constructor(options: CoreOptions, order: CallOrder = new CallOrder()) {
+    this.clock = options.clock;
+    this.random = options.random;
+    this.defaultTimeoutMs = options.timeoutMs;
+    this.order = order;
+    this.idempotency = new IdempotencyKeys(options);
+    this.renewalRounds = new RenewalRounds(this.clock, (name) => this.shardOfLock(name));
+    this.closer = new ClientCloser(this.clock, this);
+  }
+
+  /** Executes an operation. All writes use this method. `toResult` converts the outcome to the caller's result. */
+  abstract execute<Result>(
+    operation: Operation,
+    options: InternalWriteOptions,
+    toResult: ToResult<Result>,
+  ): Promise<Result>;
+
+  /** Sends a query. All reads except watches use this method. */
+  abstract ask<Result>(query: KvQuery, options: GetOptions, toResult: (answer: KvAnswer) => Result): Promise<Result>;
+
+  /** Sends a long-poll query to the leader. */
+  abstract longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer>;
+
+  /** Returns the source of changes for a watch of these keys by `client`. */
+  abstract watchSource(selection: WatchSelection, client: PageReader): WatchSource;
+
+  abstract hasCalls(kind: CallKind): boolean;
+
+  abstract closeNow(): Promise<void>;
+
+  /**
+   * Executes a renewal or a release. Repeating those is harmless, so they run without their idempotency key if the
+   * store has no space for it. A full store must not cost a client its locks and leases.
+   */
+  executeRepeatable<Result>(
+    operation: Operation,
+    options: InternalWriteOptions,
+    toResult: ToResult<Result>,
+  ): Promise<Result> {
+    if (!hasKey(options)) return this.execute(operation, options, toResult);
+    const sinceMs = options.sinceMs ?? this.clock.monotonicMs();
+    return inPlace(
+      this.order,
+      claimsOf(operation),
+      { ...options, sinceMs },
+      (limits) =>
+        this.execute(operation, limits, toResult).catch((error) => {
+          if (!(error instanceof ClerkError && error.code === "storeFull")) throw error;
+          return this.execute(operation, withoutKey(limits), toResult);
+        }),
+    );
+  }
+
+  /** Sends the query of a collection. It is a method of its own so that it can be traced. */
+  records(query: RecordsQuery, options: GetOptions = {}): Promise<KvAnswer> {
+    return this.ask(query, options, (answer) => answer);
+  }
+
+  /** Returns the catalogs of the collections whose names begin with `prefix`. */
+  async readCatalogs(prefix: string, options: GetOptions): Promise<RangeEntry[]> {
+    const pages: Page<RangeEntry>[] = [];
+    do {
+      const cursor = pages.at(-1)?.cursor ?? null;
+      pages.push(await this.ask({ kind: "collections", prefix, cursor, limit: defaultPageKeys }, options, pageOf));
+    } while (pages.at(-1)?.cursor !== null);
+    return pages.flatMap(({ entries }) => entries);
+  }
+
+  /** Returns the shard that has a lock; 0 without shards. */
+  shardOfLock(_name: string): number {
+    return 0;
+  }
+
+  /** Returns the number of shards that a watch of this prefix spans; 1 without shards. */
+  countShardsWith(_prefix: string, _signal: AbortSignal): Promise<number> {
+    return Promise.resolve(1);
+  }
+}
+
+/** A `Clerk` or a `ShardClerk`, for the modules below those classes, which cannot name them. */
+interface Client {
+  readonly clock: Clock;
+}
+
+export const clientCores: Internals<Client, ClientCore> = new Internals("client");
+
+/** Returns the core of a client. */
+export function coreOf(client: Client): ClientCore {
+  return clientCores.of(client);
+}
+
+/** Throws unless `clerk` is a client of Balsa. It may come from another copy of the package, so this is no `instanceof`. */
+export function assertClerk(call: string, clerk: unknown): void {
+  if (coreOf(Object(clerk)) !== undefined) return;
+  throw invalidArgument(`Cannot call ${call}: the first argument is not a client; give a Clerk or a ShardClerk`);
+}

@@ -1,0 +1,27 @@
+/**
+ * Loads a part of Balsa for a second time, as a bundler or a hot reload may.
+ *
+ * @module
+ */
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { pathToFileURL } from "node:url";
+
+const root = new URL("../../", import.meta.url);
+
+/** Copies `folders`, such as "kv/client/", and returns the exports of their `mod.ts`. All other modules stay shared. */
+export async function importCopy<Exports>(...folders: readonly string[]): Promise<Exports> {
+  using stack = new DisposableStack();
+  const directory = stack.adopt(mkdtempSync(`${tmpdir()}/balsa-copy-`), (path) => rmSync(path, { recursive: true }));
+  const copy = pathToFileURL(`${directory}/`);
+  for (const folder of folders) cpSync(new URL(folder, root), new URL(folder, copy), { recursive: true });
+  for (const path of readdirSync(directory, { recursive: true, encoding: "utf8" })) {
+    if (!path.endsWith(".ts")) continue;
+    const text = readFileSync(new URL(path, copy), "utf8").replace(/(?<=from ")\.[^"]+/g, (specifier) => {
+      const { href } = new URL(specifier, new URL(path, root));
+      return folders.some((folder) => href.startsWith(root + folder)) ? specifier : href;
+    });
+    writeFileSync(new URL(path, copy), text);
+  }
+  return Object.assign({}, ...await Promise.all(folders.map((folder) => import(`${copy}${folder}mod.ts`))));
+}
