@@ -19,7 +19,7 @@ import {
 import { secretAdvice, withSecret } from "./unconfirmed_token.ts";
 import type { Protocol } from "../served_machine.ts";
 import { newToken, type Token, type TokenCommand, tokenCommands, type TokensResult, tokensResult } from "../tokens.ts";
-import { OptionsCheck } from "../../../common/arguments.ts";
+import { OptionsCheck, ttlSynonyms } from "../../../common/arguments.ts";
 import { realNetwork } from "../../../common/platform/real_network.ts";
 import { quote } from "../../../common/encoding/truncate.ts";
 
@@ -45,7 +45,11 @@ export type TokensClientOptions = Partial<Omit<ServiceClientOptions, "sessions" 
 export const tokenKind: OptionsCheck<Token> = new OptionsCheck<Token>(
   invalidCall,
   { name: "string", read: "boolean", write: "boolean", admin: "boolean", prefix: "string" },
-  { required: ["name"], rejected: { ttlMs: "a token does not expire; remove it when it is no longer needed" } },
+  {
+    required: ["name"],
+    synonyms: { ttlMs: ttlSynonyms },
+    rejected: { ttlMs: "a token does not expire; remove it when it is no longer needed" },
+  },
 );
 
 /**
