@@ -10,6 +10,7 @@ import { CborError } from "../../../../common/encoding/cbor_value.ts";
 import { CborWriter } from "../../../../common/encoding/cbor_writer.ts";
 import type { Shape } from "../../../../common/encoding/shape.ts";
 import { ShapeError } from "../../../../common/encoding/fields.ts";
+import { offAbort, onAbort } from "../../../../common/runtime/abort_listeners.ts";
 import type { Consistency } from "../../../machine/replicated_state_machine.ts";
 import type { RefusalCode } from "../../../../common/encoding/wire_messages.ts";
 import { CallError, type CallErrorReason, withRefusal } from "../contracts/call_error.ts";
@@ -24,7 +25,14 @@ export interface OrderedCall {
   readonly awaitsEarlierCall: boolean;
   /** Whether a query waits for its outcome. */
   readonly holdsBackQuery: boolean;
+  /** Records the call's result or answer; null if it has failed. `mayTakeEffect` says whether it still may. */
+  ended(outcome: unknown, mayTakeEffect?: boolean): void;
 }
+
+/** Maps a result or an answer to what the caller gets; see `ServiceClient.execute`. */
+export type Convert = (outcome: unknown, item: unknown, isRepeated: boolean) => unknown;
+
+const ignore = (): void => {};
 
 /** One call, until its outcome is known. */
 export class Call implements Linked<Call> {
@@ -64,21 +72,29 @@ export class Call implements Linked<Call> {
   lastRefusal = "";
   /** The servers that could not serve this long-poll query, if any. */
   refusals: PollRefusals | null = null;
-  #settle: ((outcome: unknown, isRepeated: boolean) => void) | null;
+  /** Resolves the caller's promise. Like {@link convert}, it is dropped afterwards, because the batch may live on. */
+  resolve: (value: unknown) => void;
+  convert: Convert | undefined;
+  #onSettled: ((call: Call, outcome: unknown) => void) | null;
+  #stopListening: (() => void) | null = null;
 
-  /** `settle` is called once, with a result or an error. */
+  /** `onSettled` is called once, with a result or an error. */
   constructor(
     batch: Batch,
     item: unknown,
     startedMs: number,
     timeoutMs: number,
-    settle: (outcome: unknown, isRepeated: boolean) => void,
+    onSettled: (call: Call, outcome: unknown) => void,
+    resolve: (value: unknown) => void = ignore,
+    convert?: Convert,
   ) {
     this.batch = batch;
     this.item = item;
     this.startedMs = startedMs;
     this.timeoutMs = timeoutMs;
-    this.#settle = settle;
+    this.#onSettled = onSettled;
+    this.resolve = resolve;
+    this.convert = convert;
   }
 
   /** When the call times out, in monotonic milliseconds; may be Infinity. */
@@ -88,14 +104,27 @@ export class Call implements Linked<Call> {
 
   /** Whether the call has an outcome. */
   get isSettled(): boolean {
-    return this.#settle === null;
+    return this.#onSettled === null;
+  }
+
+  /** Fails the call when `signal` is aborted, or now if it is already. */
+  abortOn(signal: AbortSignal): void {
+    const abort = (): void => this.fail("aborted", "its signal was aborted", signal.reason);
+    if (signal.aborted) return abort();
+    onAbort(signal, abort);
+    this.#stopListening = () => offAbort(signal, abort);
   }
 
   /** Sets the outcome. Only the first invocation has an effect. */
   settle(outcome: unknown): void {
-    const settle = this.#settle;
-    this.#settle = null;
-    settle?.(outcome, this.batch.mayHaveRun);
+    const onSettled = this.#onSettled;
+    if (onSettled === null) return;
+    this.#onSettled = null;
+    this.#stopListening?.();
+    this.#stopListening = null;
+    onSettled(this, outcome);
+    this.resolve = ignore;
+    this.convert = undefined;
   }
 
   /** Fails the call. If it is a command that may have been executed, the outcome is "unknown". */
@@ -128,7 +157,7 @@ export const lanes = ["writes", "reads"] as const;
 /** One of the {@link lanes}. */
 export type Lane = typeof lanes[number];
 
-/** Calls that are sent together. Its methods name the events that change it. */
+/** Calls that are sent together. Only its methods change it; they are named after the events that do so. */
 export class Batch implements Linked<Batch> {
   /** Neighbours in the linked list. */
   previous: Batch | null = null;
@@ -141,17 +170,28 @@ export class Batch implements Linked<Batch> {
   readonly writer: CborWriter;
   /** Whether the calls overtake others; see `Protocol.isUrgent`. */
   readonly isUrgent: boolean;
-  #mayHaveRun = false;
-  #upgradedAt: number | null = null;
-  #isInFlight = false;
-  #sentAtMs = 0;
-  #priorLatencyMs = 0;
-  #load = 0;
-  #weight = 0;
-  #waitMs = 0;
-  #session = 0;
-  #firstSerial = 0;
-  #isComplete = false;
+  /** Whether the batch may have been executed: it was sent, and the reply may have been lost. */
+  mayHaveRun = false;
+  /** For stale reads that are sent as linearizable: the number of answers that they cover (`stale_reads.ts`). */
+  upgradedAt: number | null = null;
+  /** Whether the batch has been sent and awaits its reply. */
+  isInFlight = false;
+  /** When the batch was last sent, in monotonic milliseconds. */
+  sentAtMs = 0;
+  /** The latency of the client's latest answer when the batch was last sent, in milliseconds. */
+  priorLatencyMs = 0;
+  /** The cost in flight when the batch was last sent, including this batch. */
+  load = 0;
+  /** The sum of the calls' weights. */
+  weight = 0;
+  /** How long the server may hold a long-poll query, in milliseconds. */
+  waitMs = 0;
+  /** The session that the serial numbers belong to; 0 while the batch has none. */
+  session = 0;
+  /** Serial number of the first call. */
+  firstSerial = 0;
+  /** Whether the client is finished with this batch, so that the cluster may discard the batch's results. */
+  isComplete = false;
   #isSplitOff = false;
 
   /** Creates an empty batch. */
@@ -162,70 +202,15 @@ export class Batch implements Linked<Batch> {
     this.writer = writer;
   }
 
-  /** Whether the batch may have been executed: it was sent, and the reply may have been lost. */
-  get mayHaveRun(): boolean {
-    return this.#mayHaveRun;
-  }
-
-  /** For stale reads that are sent as linearizable: the number of answers that they cover (`stale_reads.ts`). */
-  get upgradedAt(): number | null {
-    return this.#upgradedAt;
-  }
-
-  /** Whether the batch has been sent and awaits its reply. */
-  get isInFlight(): boolean {
-    return this.#isInFlight;
-  }
-
-  /** When the batch was last sent, in monotonic milliseconds. */
-  get sentAtMs(): number {
-    return this.#sentAtMs;
-  }
-
-  /** The latency of the client's latest answer when the batch was last sent, in milliseconds. */
-  get priorLatencyMs(): number {
-    return this.#priorLatencyMs;
-  }
-
-  /** The cost in flight when the batch was last sent, including this batch. */
-  get load(): number {
-    return this.#load;
-  }
-
-  /** How long the server may hold a long-poll query, in milliseconds. */
-  get waitMs(): number {
-    return this.#waitMs;
-  }
-
-  /** The session that the serial numbers belong to; 0 while the batch has none. */
-  get session(): number {
-    return this.#session;
-  }
-
-  /** Serial number of the first call. */
-  get firstSerial(): number {
-    return this.#firstSerial;
-  }
-
-  /** Whether the client is finished with this batch, so that the cluster may discard the batch's results. */
-  get isComplete(): boolean {
-    return this.#isComplete;
-  }
-
-  /** The sum of the calls' weights. */
-  get weight(): number {
-    return this.#weight;
-  }
-
   /** Whether another call fits. */
   get hasSpace(): boolean {
-    return this.#weight < clientLimits.callsPerBatch && this.writer.length < clientLimits.bytesPerBatch;
+    return this.weight < clientLimits.callsPerBatch && this.writer.length < clientLimits.bytesPerBatch;
   }
 
   /** Whether the batch would fit in one log entry with a further call, which is encoded already. */
   fitsEntryWith({ weight, begin, end }: Call): boolean {
     const { callsPerEntry, bytesPerEntry } = clientLimits;
-    return this.#weight + weight <= callsPerEntry && this.writer.length + end - begin <= bytesPerEntry;
+    return this.weight + weight <= callsPerEntry && this.writer.length + end - begin <= bytesPerEntry;
   }
 
   /** Whether the batch is a part of a {@link split}, and must wait for another part with a call on the same key. */
@@ -236,55 +221,55 @@ export class Batch implements Linked<Batch> {
 
   /** Lets the server hold the batch's long-poll query for this many milliseconds. */
   allowWait(waitMs: number): void {
-    this.#waitMs = waitMs;
+    this.waitMs = waitMs;
   }
 
   /** A session has given the calls consecutive serial numbers. */
   joinedSession(session: number, firstSerial: number): void {
-    this.#session = session;
-    this.#firstSerial = firstSerial;
+    this.session = session;
+    this.firstSerial = firstSerial;
   }
 
   /** The session is lost, so the calls need new serial numbers before they are sent again. */
   leftSession(): void {
-    this.#session = 0;
+    this.session = 0;
   }
 
   /** The stale reads will be sent as linearizable, and then cover this many answers. */
   upgraded(answers: number): void {
-    this.#upgradedAt = answers;
+    this.upgradedAt = answers;
   }
 
   /** The stale reads are routed again, so an earlier upgrade no longer applies. */
   rerouted(): void {
-    this.#upgradedAt = null;
+    this.upgradedAt = null;
   }
 
   /** A request with the batch was sent. */
   sent(nowMs: number): void {
-    this.#isInFlight = true;
-    this.#sentAtMs = nowMs;
+    this.isInFlight = true;
+    this.sentAtMs = nowMs;
   }
 
   /** Flow control has counted the request; see {@link load} and {@link priorLatencyMs}. */
   enteredWindow(load: number, priorLatencyMs: number): void {
-    this.#load = load;
-    this.#priorLatencyMs = priorLatencyMs;
+    this.load = load;
+    this.priorLatencyMs = priorLatencyMs;
   }
 
   /** The request has ended, with or without a reply. */
   ended(): void {
-    this.#isInFlight = false;
+    this.isInFlight = false;
   }
 
   /** The request has ended without a result, and may have been executed. No later refusal undoes this. */
   outcomeLost(): void {
-    this.#mayHaveRun = true;
+    this.mayHaveRun = true;
   }
 
   /** The client no longer needs the batch's results. */
   completed(): void {
-    this.#isComplete = true;
+    this.isComplete = true;
   }
 
   /** Adds a call and encodes its item, which must fit in `maxBytes`. Returns an error message, or null on success. */
@@ -302,7 +287,7 @@ export class Batch implements Linked<Batch> {
     call.begin = begin;
     call.end = this.writer.length;
     this.calls.push(call);
-    this.#weight += call.weight;
+    this.weight += call.weight;
     return null;
   }
 
@@ -313,7 +298,7 @@ export class Batch implements Linked<Batch> {
 
   /** The time from which the reply counts as late, in monotonic milliseconds: the send time plus any long-poll wait. */
   get dueMs(): number {
-    return this.#sentAtMs + this.#waitMs;
+    return this.sentAtMs + this.waitMs;
   }
 
   /** The earliest deadline of the calls without an outcome, in monotonic milliseconds; may be Infinity. */
@@ -325,7 +310,7 @@ export class Batch implements Linked<Batch> {
 
   /** The kind of the request that carries the batch. */
   get requestKind(): BatchKind {
-    return this.#upgradedAt === null ? this.kind : "linearizable";
+    return this.upgradedAt === null ? this.kind : "linearizable";
   }
 
   /** Whether only a server in contact with a leader can answer. */
@@ -357,9 +342,9 @@ export class Batch implements Linked<Batch> {
   part(from: number, to: number): Batch {
     const part = new Batch(this.kind, this.isUrgent);
     for (const call of this.calls.slice(from, to)) part.adopt(call);
-    part.#mayHaveRun = this.#mayHaveRun;
-    part.#session = this.#session;
-    part.#firstSerial = this.#firstSerial + from;
+    part.mayHaveRun = this.mayHaveRun;
+    part.session = this.session;
+    part.firstSerial = this.firstSerial + from;
     return part;
   }
 
@@ -378,6 +363,6 @@ export class Batch implements Linked<Batch> {
     call.end = this.writer.length;
     call.batch = this;
     this.calls.push(call);
-    this.#weight += call.weight;
+    this.weight += call.weight;
   }
 }

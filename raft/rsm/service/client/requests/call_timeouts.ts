@@ -40,6 +40,13 @@ export class CallTimeouts {
     this.scanner = new TimeoutScanner(context.settings.clock, () => this.#scan());
   }
 
+  /** Starts the timeout of a new call. It may have passed already, if the call is a step of a longer operation. */
+  start(call: Call, nowMs: number): void {
+    const { deadlineMs } = call;
+    if (deadlineMs <= nowMs) this.timeOut(call, nowMs);
+    else this.scanner.repeat(nowMs, deadlineMs);
+  }
+
   /** Handles a call whose deadline has passed. */
   timeOut(call: Call, nowMs: number): void {
     if (call.shortage === "diskFull") {

@@ -43,8 +43,7 @@ export class ReplacementDetector {
 
   /** Discards what the search has found. */
   forget(): void {
-    // This runs for every answer, so it must be cheap.
-    if (this.#foreign.size > 0) this.#foreign.clear();
+    this.#foreign.clear();
   }
 
   /** Whether the own cluster is not at `address`, and is not expected back there. */

@@ -69,24 +69,20 @@ export class ClientSession {
 
 /** The successive sessions of one client. It does no I/O. */
 export class SessionManager {
+  /** The session; null until one is open. */
+  current: ClientSession | null = null;
   /** Whether a request for a session is in flight. */
   #isOpening = false;
   readonly #isEnabled: boolean;
-  #current: ClientSession | null = null;
 
   /** `isEnabled` is the option `sessions`. */
   constructor(isEnabled: boolean) {
     this.#isEnabled = isEnabled;
   }
 
-  /** The session; null until one is open. */
-  get current(): ClientSession | null {
-    return this.#current;
-  }
-
   /** Whether the client must request a session before it can send commands. */
   get needsOpening(): boolean {
-    return this.#current === null && !this.#isOpening;
+    return this.current === null && !this.#isOpening;
   }
 
   /** Records that a request for a session was sent. */
@@ -101,13 +97,13 @@ export class SessionManager {
 
   /** Adopts a new session. */
   opened(id: number): void {
-    this.#current = new ClientSession(id);
+    this.current = new ClientSession(id);
   }
 
   /** Gives a batch serial numbers in this session, if it needs and lacks them. Returns false if it must wait. */
   ensureSerials(batch: Batch): boolean {
     if (batch.kind !== "commands" || !this.#isEnabled) return true;
-    const session = this.#current;
+    const session = this.current;
     if (session === null) return false;
     if (batch.session === session.id) return true;
     if (!session.hasCapacityFor(batch.calls.length, maxOutstanding)) return false;
@@ -117,7 +113,7 @@ export class SessionManager {
 
   /** Handles the reply that a batch's session has expired. Returns whether the batch may be retried in a new one. */
   expired(batch: Batch): boolean {
-    if (batch.session === this.#current?.id) this.#current = null;
+    if (batch.session === this.current?.id) this.current = null;
     if (batch.mayHaveRun) failExpired(batch);
     else batch.leftSession();
     return !batch.mayHaveRun;
@@ -125,19 +121,19 @@ export class SessionManager {
 
   /** Fails a batch that may have run in a lost session: the cluster no longer knows whether it did. */
   failIfOrphaned(batch: Batch): void {
-    const hasLostSession = batch.session !== 0 && batch.session !== this.#current?.id;
+    const hasLostSession = batch.session !== 0 && batch.session !== this.current?.id;
     if (batch.mayHaveRun && hasLostSession) failExpired(batch);
   }
 
   /** Lets the cluster discard a batch's results, except those of `rest`, which will be retried. */
   complete(batch: Batch, rest: readonly Batch[]): void {
-    if (batch.session !== 0 && batch.session === this.#current?.id) this.#current.complete(batch, rest);
+    if (batch.session !== 0 && batch.session === this.current?.id) this.current.complete(batch, rest);
     batch.completed();
   }
 
   /** Forgets the session without closing it. */
   abandon(): void {
-    this.#current = null;
+    this.current = null;
   }
 }
 
