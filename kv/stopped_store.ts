@@ -102,5 +102,5 @@ export async function recoverStore(
 
 function machineOf(clusterName: string, options: KvMachineOptions = {}): AnyMachine {
   const group = groupOfCluster(clusterName);
-  return group === null ? new Sessions(new KvMachine(options)) : new ShardGroupMachine(group, undefined, options);
+  return group === null ? new Sessions(new KvMachine(options)) : new ShardGroupMachine(group, options);
 }

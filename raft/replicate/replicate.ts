@@ -273,35 +273,46 @@ export async function replicate<
   return traceMethods(node, ["read"], options);
 }
 
+type ObjectOptions<State extends object, Commands> =
+  & ServiceOptions
+  & Partial<Pick<ReplicateOptions<State, Commands>, "state" | "upgradeAfterMs" | "backups" | "tracer">>;
+
 /** Starts one node. `machine` must be in its initial state. */
 export async function serveObject<State extends object, Commands>(
   machine: ObjectMachine<State>,
-  options:
-    & ServiceOptions
-    & Partial<Pick<ReplicateOptions<State, Commands>, "state" | "upgradeAfterMs" | "backups" | "tracer">>,
+  options: ObjectOptions<State, Commands>,
 ): Promise<Replicated<State, Commands>> {
-  const { id, timeoutMs = 10_000 } = options;
-  const { platform: { clock } = realPlatform } = options;
-  let scheduler: Scheduler<State> | null = null;
-  const service = await Service.start(machine, {
+  const service = await Service.open(machine, {
     ...options,
     machineKind: "program",
-    onStatus(status) {
-      scheduler?.onStatus();
-      return options.onStatus?.(status);
-    },
     onStopped(error) {
-      scheduler?.[Symbol.dispose]();
+      const { id, onStopped, onEvent } = options;
       // The default log omits the stack, and a custom platform has no default log.
-      if (error !== null && !options.onStopped && !options.onEvent) console.error(`Node ${id} has stopped:`, error);
+      if (error !== null && !onStopped && !onEvent) console.error(`Node ${id} has stopped:`, error);
       return options.onStopped?.(error);
     },
-  }, { isWrapped: true, speculate, upgradeAfterMs: options.upgradeAfterMs });
+  }, { speculate, upgradeAfterMs: options.upgradeAfterMs });
+  try {
+    return serveOpened(machine, service, options);
+  } catch (error) {
+    await service.close();
+    throw error;
+  }
+}
+
+/** Starts the tasks of an opened node, and lets it serve. */
+function serveOpened<State extends object, Commands>(
+  machine: ObjectMachine<State>,
+  service: ObjectService,
+  options: ObjectOptions<State, Commands>,
+): Replicated<State, Commands> {
+  const { id, timeoutMs = 10_000, platform: { clock } = realPlatform } = options;
   machine.program.emit = service.emit ?? new EventLog({ node: id, clock, onEvent: warnOnConsole }).emit;
-  const backups = options.backups && new BackupScheduler(options.backups, options, service);
   const client = service.client({ timeoutMs, isWrapped: true });
+  const backups = options.backups && new BackupScheduler(options.backups, options, service);
   const jobs = jobsOf(client);
-  scheduler = new Scheduler(machine, service, jobs);
+  const scheduler = new Scheduler(machine, service, jobs);
+  service.serve({ onStatus: () => scheduler.onStatus(), onStopped: () => scheduler[Symbol.dispose]() });
   machine.limits.nodeStarted(service.node);
   measureJobs(service);
   measureState(machine, service);
@@ -328,7 +339,7 @@ export async function serveObject<State extends object, Commands>(
   void readiness.initialize({ timeoutMs: Infinity, signal: closing.signal }).catch(() => {});
   const stop = async (): Promise<void> => {
     closing.abort(new Error("the node was closed"));
-    scheduler?.[Symbol.dispose]();
+    scheduler[Symbol.dispose]();
     selectorSlice.stop();
     await client[Symbol.asyncDispose]();
     if (backups) {

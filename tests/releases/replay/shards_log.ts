@@ -16,6 +16,12 @@ type Group = Replica<GroupCommand, GroupResult, ShardGroupMachine>;
 const shardCount = 4;
 const groupIds = [1, 2, 3, 4];
 
+function groupMachine({ ShardGroupMachine }: Run["machines"], id: number, options = {}): ShardGroupMachine {
+  // Up to 0.16.0, the constructor takes the listener before the options.
+  const hasField = "onChanged" in new ShardGroupMachine(id);
+  return Reflect.construct(ShardGroupMachine, hasField ? [id, options] : [id, () => {}, options]);
+}
+
 function install(chunk: CopyChunk): GroupCommand {
   // Release 0.1.0-late calls the chunk `piece`.
   return { kind: "install", chunk, ...{ piece: chunk } };
@@ -31,9 +37,7 @@ class ShardedStore {
     const { machines, clusterVersion } = run;
     this.#run = run;
     this.#configurations = [machines.firstConfiguration(shardCount, "store", isBootstrapped && clusterVersion >= 7)];
-    this.#groups = groupIds.map((id) =>
-      new Replica(run, () => new machines.ShardGroupMachine(id, () => {}, smallLimits))
-    );
+    this.#groups = groupIds.map((id) => new Replica(run, () => groupMachine(machines, id, smallLimits)));
     this.#clients = Array.from({ length: shardCount }, () => new StoreCommands(run));
     if (isBootstrapped) this.#groups.forEach((group) => group.bootstrap());
   }
@@ -166,7 +170,7 @@ class ShardedStore {
 /** Reaches the limit of cluster version 9 on idempotency records, which the shards of a group share. */
 async function exceedRecordLimit(run: Run): Promise<void> {
   const { machines } = run;
-  const group: Group = new Replica(run, () => new machines.ShardGroupMachine(1, () => {}));
+  const group: Group = new Replica(run, () => groupMachine(machines, 1));
   const first = machines.firstConfiguration(shardCount, "store", true);
   const joined = machines.join(first, { 1: ["g1:1"] });
   if (joined.kind !== "changed") throw new Error("the group cannot join");
@@ -186,7 +190,7 @@ async function exceedRecordLimit(run: Run): Promise<void> {
 async function recoverByClock(run: Run): Promise<void> {
   const { machines } = run;
   const yearMs = 365 * 86_400_000;
-  const group: Group = new Replica(run, () => new machines.ShardGroupMachine(1, () => {}));
+  const group: Group = new Replica(run, () => groupMachine(machines, 1));
   let configuration = machines.firstConfiguration(shardCount, "store", true);
   const join = () => machines.join(configuration, { 1: ["g1:1"] });
   const leave = () => machines.leave(configuration, [1]);
