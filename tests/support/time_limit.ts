@@ -27,7 +27,7 @@ function test(...parts: readonly Part[]): void {
   const isConditional = definition.ignore !== undefined;
   if (skipsAsQuick() && !isConditional) return;
   // Record the caller's location. Otherwise Deno reports this file as the location of every test.
-  const caller = new Error().stack?.split("\n").slice(2).find((frame) => !frame.includes("/support/slow.ts"));
+  const caller = new Error().stack?.split("\n").slice(2).find((frame) => !/\/support\/(slow|simulate)\.ts/.test(frame));
   const location = /file:.+:\d+:\d+/.exec(caller ?? "")?.[0];
   const name = definition.name ?? definition.fn.name;
   const fn = measured(name, definition.fn);
