@@ -5,6 +5,7 @@ import { Simulation } from "../../raft/testing/mod.ts";
 import { AppCluster } from "../raft/replicate/app_cluster.ts";
 import { configFlags } from "../support/deno_config.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
+import { simulate } from "../support/simulate.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";
 import { blockOf } from "./guide_blocks.ts";
 
@@ -19,10 +20,7 @@ async function programOf(page: string, file: string) {
 async function withInstances(
   run: (inAll: <T>(instance: (clerk: Clerk) => Promise<T>) => Promise<T[]>, cluster: KvCluster) => Promise<void>,
 ): Promise<void> {
-  using simulation = new Simulation({ seed: 1 });
-  await simulation.run(async () => {
-    const cluster = new KvCluster(simulation, { onEvent() {} });
-    await cluster.startAll();
+  await simulate({ limitMs: 1e7, onEvent() {} }, async (cluster, simulation) => {
     const clerks = ["a", "b", "c"].map((name) => cluster.client(name));
     await run(async (instance) => {
       await Promise.all(clerks.map((clerk) => clerk.put("connected", "")));
@@ -34,7 +32,7 @@ async function withInstances(
       await cluster.start(leader);
       return await results;
     }, cluster);
-  }, { timeoutMs: 1e7 });
+  });
 }
 
 Deno.test("recipe: the rate limit is exact in each minute, and a session lasts half an hour after its last use", async () => {

@@ -4,8 +4,9 @@ import { parseCatalog } from "../../kv/state/collections/catalog.ts";
 import { collectionsSince } from "../../kv/version.ts";
 import type { Clerk } from "../../mod.ts";
 import { currentVersion } from "../../raft/core/version.ts";
-import { Simulation } from "../../raft/testing/mod.ts";
+import type { Simulation } from "../../raft/testing/mod.ts";
 import { importBundle, importOldestPeer, type ReleaseModule } from "../support/oldest_peer.ts";
+import { simulate } from "../support/simulate.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";
 import { slow } from "../support/slow.ts";
 
@@ -72,17 +73,17 @@ class Scene {
 
 function test(name: string, size: number, run: (scene: Scene) => Promise<void>): void {
   slow.test(`collections of 0.15.0: ${name}`, async () => {
+    // Modules load in real time, and so before the simulation.
     const release = await importOldestPeer();
     const old = await importBundle<Collections>("0.15.0", "collections.js.gz");
-    using simulation = new Simulation({ seed: 1 });
-    const cluster = new KvCluster(simulation, { size, upgradeAfterMs });
-    await simulation.run(async () => {
+    const start = (simulation: Simulation) => new KvCluster(simulation, { size, upgradeAfterMs });
+    await simulate({ start, limitMs: 120_000 }, async (cluster) => {
       await cluster.startAll({ release });
       const scene = new Scene(cluster, release, old);
       await scene.users.sync();
       for (const user of [ada, bob, eve]) await scene.users.insert(user);
       await run(scene);
-    }, { timeoutMs: 120_000 });
+    });
   });
 }
 

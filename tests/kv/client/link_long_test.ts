@@ -3,7 +3,8 @@ import { assert, assertEquals, assertLess, assertLessOrEqual } from "@std/assert
 import { Clerk, KvServer, ShardClerk, ShardController, ShardServer } from "../../../mod.ts";
 import type { Network } from "../../../raft/common/ports/network.ts";
 import { addressStaggerMs } from "../../../raft/common/platform/race.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../raft/testing/mod.ts";
+import { simulatedTests } from "../../support/simulate.ts";
 
 const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
 const [names, addresses, controllers] = [Object.keys(peers), Object.values(peers), ["127.0.0.1:7000"]];
@@ -63,12 +64,12 @@ async function startStore(simulation: Simulation, isSharded: boolean, first: "le
 
 function testBoth(name: string, first: "leader" | "follower", test: (store: Store) => Promise<void>): void {
   for (const isSharded of [false, true]) {
-    Deno.test(`link of a ${isSharded ? "ShardClerk" : "Clerk"}: ${name}`, async () => {
-      using simulation = new Simulation({ seed: 1, network: { framing: false } });
-      await simulation.run(async () => await test(await startStore(simulation, isSharded, first)), {
-        timeoutMs: 60_000,
-      });
-    });
+    simulatedTests({
+      topic: `link of a ${isSharded ? "ShardClerk" : "Clerk"}`,
+      network: { framing: false },
+      limitMs: 60_000,
+      start: (simulation) => startStore(simulation, isSharded, first),
+    })(name, test);
   }
 }
 

@@ -3,9 +3,9 @@ import { assert, assertEquals, assertMatch, assertRejects, assertThrows } from "
 import type { Clerk } from "../../../kv/mod.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { CorruptStateError } from "../../../kv/state/corruption.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
 import { flipBits, WrittenStores } from "../../support/bit_flips.ts";
-import { KvCluster } from "../../support/simulated_cluster.ts";
+import { simulate } from "../../support/simulate.ts";
+import type { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 import { until } from "../../support/until.ts";
@@ -78,15 +78,12 @@ async function withWrongValue(layout: string, size: number, test: (cluster: KvCl
   using _layout = useLayout(layout);
   using stores = new WrittenStores(victim);
   using _spares = setThresholds({ "spare.delayMs": 1000 });
-  using simulation = new Simulation({ seed: 1 });
-  const cluster = new KvCluster(simulation, { size, maxRaftState: 300_000 });
-  await simulation.run(async () => {
-    await cluster.startAll();
+  await simulate({ limitMs: 300_000, size, maxRaftState: 300_000 }, async (cluster) => {
     const clerk = cluster.client();
     await Promise.all(keys.map((key) => clerk.put(key, key)));
     assertEquals(flipBits(stores.first, victim), layout);
     await test(cluster, clerk);
-  }, { timeoutMs: 300_000 });
+  });
 }
 
 slow.test("snapshot check: a wrong value stops the server that sends its shard, and another one sends it", async () => {

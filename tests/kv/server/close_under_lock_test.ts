@@ -13,6 +13,7 @@ import { stub } from "@std/testing/mock";
 import { type Clerk, ClerkError, type HeldLock, KvServer, MemoryPlatform } from "../../../mod.ts";
 import { TestClock } from "../../../kv/server/test_clock.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
+import { simulatedTests } from "../../support/simulate.ts";
 import { slow } from "../../support/slow.ts";
 
 /** What work is given. `pause` waits between two rounds. */
@@ -166,55 +167,50 @@ interface Holding {
 }
 
 /** Runs `program` while a Clerk holds a lock of a server without a port. */
-async function whileHolding(program: (holding: Holding) => Promise<void>): Promise<void> {
-  using simulation = new Simulation({ seed: 1 });
-  await simulation.run(async () => {
-    const server = await start(simulation, false);
+const test = simulatedTests({
+  start: (simulation) => start(simulation, false),
+  async around(server, body: (holding: Holding) => Promise<unknown>, simulation) {
     await using clerk = server.clerk();
     await clerk.put("color", "blue");
-    await program({ simulation, server, clerk, held: await clerk.lock("job") });
+    await body({ simulation, server, clerk, held: await clerk.lock("job") });
+  },
+});
+
+for (const [name, calls] of [["a close", 1], ["two closes that overlap", 2]] as const) {
+  test(`close under a lock: the abort is the last step of ${name}`, async ({ simulation, server, clerk, held }) => {
+    await clerk.put("k", "x".repeat(500_000)); // The close then takes a while, to save a spare snapshot.
+    let abortedAtMs = NaN;
+    held.signal.addEventListener("abort", () => abortedAtMs = simulation.nowMs);
+    const beganAtMs = simulation.nowMs;
+    await Promise.all(Array.from({ length: calls }, () => server.close()));
+    assertGreater(simulation.nowMs, beganAtMs);
+    assertEquals(abortedAtMs, simulation.nowMs);
   });
 }
 
-for (const [name, calls] of [["a close", 1], ["two closes that overlap", 2]] as const) {
-  Deno.test(`close under a lock: the abort is the last step of ${name}`, () =>
-    whileHolding(async ({ simulation, server, clerk, held }) => {
-      await clerk.put("k", "x".repeat(500_000)); // The close then takes a while, to save a spare snapshot.
-      let abortedAtMs = NaN;
-      held.signal.addEventListener("abort", () => abortedAtMs = simulation.nowMs);
-      const beganAtMs = simulation.nowMs;
-      await Promise.all(Array.from({ length: calls }, () => server.close()));
-      assertGreater(simulation.nowMs, beganAtMs);
-      assertEquals(abortedAtMs, simulation.nowMs);
-    }));
-}
+test("close under a lock: the abort does not overtake the release by stopped work", async ({ server, held }) => {
+  const closing = server.close();
+  // Stopped work unwinds through its callers first.
+  for (let depth = 0; depth < 20; depth++) await null;
+  const [isReleased] = await Promise.all([held.release(), closing]);
+  assertEquals(isReleased, true);
+});
 
-Deno.test("close under a lock: the abort does not overtake the release by stopped work", () =>
-  whileHolding(async ({ server, held }) => {
-    const closing = server.close();
-    // Stopped work unwinds through its callers first.
-    for (let depth = 0; depth < 20; depth++) await null;
-    const [isReleased] = await Promise.all([held.release(), closing]);
-    assertEquals(isReleased, true);
-  }));
+test("close under a lock: the abort fails no call that the node answers", async ({ server, clerk, held: { signal } }) => {
+  const [color, rounds, nested] = await Promise.all([
+    clerk.get("color", { signal }),
+    clerk.increment("rounds", 1, { signal }),
+    clerk.lock("nested", { signal }),
+    server.close(),
+  ]);
+  assertEquals([color, rounds, nested.signal.aborted], ["blue", 1, true]);
+});
 
-Deno.test("close under a lock: the abort fails no call that the node answers", () =>
-  whileHolding(async ({ server, clerk, held: { signal } }) => {
-    const [color, rounds, nested] = await Promise.all([
-      clerk.get("color", { signal }),
-      clerk.increment("rounds", 1, { signal }),
-      clerk.lock("nested", { signal }),
-      server.close(),
-    ]);
-    assertEquals([color, rounds, nested.signal.aborted], ["blue", 1, true]);
-  }));
-
-Deno.test("close under a lock: a call in flight is answered before a listener closes its Clerk", () =>
-  whileHolding(async ({ server, clerk, held }) => {
-    held.signal.addEventListener("abort", () => void clerk.close());
-    const [rounds] = await Promise.all([clerk.increment("rounds"), server.close()]);
-    assertEquals(rounds, 1);
-  }));
+test("close under a lock: a call in flight is answered before a listener closes its Clerk", async ({ server, clerk, held }) => {
+  held.signal.addEventListener("abort", () => void clerk.close());
+  const [rounds] = await Promise.all([clerk.increment("rounds"), server.close()]);
+  assertEquals(rounds, 1);
+});
 
 Deno.test("close: a lock that is requested in the same turn is not granted, and is free at the next start", async () => {
   const options = { dataDir: "data", listen: "none", platform: new MemoryPlatform() };

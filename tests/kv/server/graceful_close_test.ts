@@ -3,9 +3,10 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { ClerkError, KvServer, MembersClient } from "../../../mod.ts";
 import { oncePerTick } from "../../../kv/adapters/mod.ts";
 import { maxQueueNames } from "../../../kv/server/embedded_clerks.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../raft/testing/mod.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
-import { KvCluster } from "../../support/simulated_cluster.ts";
+import { simulate, simulatedTests } from "../../support/simulate.ts";
+import type { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 import { throttleDisk } from "../../support/throttled_disk.ts";
 import { assertBetween, never } from "../client/queue/world.ts";
@@ -65,26 +66,19 @@ class App {
   }
 }
 
-function test(name, body, options = {}) {
-  slow.test(`graceful close: ${name}`, () => inApp(body, options));
-}
+const defaults = {
+  limitMs: 300_000,
+  prepare: (cluster) => cluster.client("setup", { timeoutMs: 60_000 }).put("k", "v"),
+  around: (cluster, body, simulation) => body(new App(simulation, cluster), simulation),
+};
+const quickTest = simulatedTests({ ...defaults, topic: "graceful close" });
+const test = slow(quickTest);
 
-async function inApp(body, options = {}) {
-  using simulation = new Simulation({ seed: 1 });
-  await simulation.run(async () => {
-    const cluster = new KvCluster(simulation, options);
-    await cluster.startAll();
-    await cluster.client("setup", { timeoutMs: 60_000 }).put("k", "v");
-    await body(new App(simulation, cluster), simulation);
-  }, { timeoutMs: 300_000 });
-}
-
-Deno.test("graceful close: all instances stop at once, and a job that ends in time is completed", () =>
-  inApp(async (app, simulation) => {
-    await app.runJob(app.followers[0], () => simulation.sleep(2_000));
-    for (const tookMs of await app.closeAll({ graceMs: 5_000 })) assertBetween(tookMs, 1_900, 3_000);
-    assertEquals(await app.countsAfterRestart(), none);
-  }));
+quickTest("all instances stop at once, and a job that ends in time is completed", async (app, simulation) => {
+  await app.runJob(app.followers[0], () => simulation.sleep(2_000));
+  for (const tookMs of await app.closeAll({ graceMs: 5_000 })) assertBetween(tookMs, 1_900, 3_000);
+  assertEquals(await app.countsAfterRestart(), none);
+});
 
 test("all instances stop at once, and a job that does not end is handed back", async (app) => {
   await app.runJob(app.followers[0], never);
@@ -216,12 +210,14 @@ test("the last instance of an idle app leaves within a second, although it has i
   for (const tookMs of await Promise.all(closes)) assertBetween(tookMs, 600, 1_000);
 });
 
-test("a leader that is cut off keeps the bound, although its transfer would take longer", async (app, simulation) => {
+test("a leader that is cut off keeps the bound, although its transfer would take longer", {
+  timing: { electionTimeoutTicks: 200 },
+}, async (app, simulation) => {
   const { leader } = app;
   await app.runJob(leader, never);
   simulation.network.disconnect(leader);
   assertBetween(await app.close(leader, { graceMs: 100 }), 1_100, 2_100);
-}, { timing: { electionTimeoutTicks: 200 } });
+});
 
 test("all Clerks of the server work until the end, also a new one, and are then closed", async (app, simulation) => {
   const server = app.cluster.server(app.leader);
@@ -460,7 +456,7 @@ function timersOf(clock): Set<Error> {
 slow.test("graceful close: beside frozen peers, no timer keeps the process alive afterwards", async () => {
   for (const role of ["leader", "follower"]) {
     for (const frozenMs of [0, 300, 1_000, 2_500, 6_000]) {
-      await inApp(async (app, simulation) => {
+      await simulate(defaults, async (app, simulation) => {
         const id = role === "leader" ? app.leader : app.followers[0];
         const timers = timersOf(app.cluster.server(id).clerk().clock);
         simulation.network.disconnect(id, "hold");
@@ -492,9 +488,9 @@ test("a voter pauses between its dials to a peer that is down", async (app, simu
   assertBetween(simulation.network.counters.refused - before, 10, 40);
 });
 
-test("a sole member without a queue stays for nobody", async (app) => {
+test("a sole member without a queue stays for nobody", { size: 1 }, async (app) => {
   assertBetween(await app.close(app.leader, { graceMs: 5_000 }), 0, 100);
-}, { size: 1 });
+});
 
 test("the earliest deadline of the server and a Clerk counts", async (app) => {
   const server = app.cluster.server(app.leader);

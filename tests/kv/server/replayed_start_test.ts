@@ -2,8 +2,9 @@
 import { assertEquals, assertGreater, assertLess, assertNotEquals } from "@std/assert";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { countWork } from "../../../raft/common/hooks/work.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
-import { KvCluster } from "../../support/simulated_cluster.ts";
+import type { Simulation } from "../../../raft/testing/mod.ts";
+import { simulate } from "../../support/simulate.ts";
+import type { KvCluster } from "../../support/simulated_cluster.ts";
 
 /** Kills a cluster after 30 writes. Then runs `body`, during which each write first calls `onApply`. */
 async function afterKill(
@@ -11,21 +12,21 @@ async function afterKill(
   onApply: () => void,
   body: (cluster: KvCluster, simulation: Simulation) => Promise<void>,
 ): Promise<void> {
-  using simulation = new Simulation({ seed: 1, cost: { unitMs: 0.001, maxTurnUnits: Infinity } });
   using stack = new DisposableStack();
-  await simulation.run(async () => {
-    const cluster = new KvCluster(simulation, { size, onEvent() {}, onStopped() {} });
-    await cluster.startAll();
-    const clerk = cluster.client();
-    for (let n = 1; n <= 30; n++) await clerk.put("k", `${n}`);
-    for (const id of cluster.ids) cluster.kill(id);
-    const apply = stack.adopt(KvMachine.prototype.apply, (apply) => KvMachine.prototype.apply = apply);
-    KvMachine.prototype.apply = function (operation, context) {
-      if (operation.kind === "put") onApply();
-      return apply.call(this, operation, context);
-    };
-    await body(cluster, simulation);
-  });
+  await simulate(
+    { cost: { unitMs: 0.001, maxTurnUnits: Infinity }, size, onEvent() {}, onStopped() {} },
+    async (cluster, simulation) => {
+      const clerk = cluster.client();
+      for (let n = 1; n <= 30; n++) await clerk.put("k", `${n}`);
+      for (const id of cluster.ids) cluster.kill(id);
+      const apply = stack.adopt(KvMachine.prototype.apply, (apply) => KvMachine.prototype.apply = apply);
+      KvMachine.prototype.apply = function (operation, context) {
+        if (operation.kind === "put") onApply();
+        return apply.call(this, operation, context);
+      };
+      await body(cluster, simulation);
+    },
+  );
 }
 
 const takeOneSecond = (): void => countWork(1e6);

@@ -5,9 +5,9 @@ import { KvMachine } from "../../../kv/machine/machine.ts";
 import { type Clerk, KvServer } from "../../../kv/mod.ts";
 import type { NodeEvent } from "../../../raft/mod.ts";
 import { verifyFirstName } from "../../../raft/storage/file_names.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
 import { entryPlaces } from "../../support/entry_damage.ts";
-import { dataDir, KvCluster } from "../../support/simulated_cluster.ts";
+import { simulatedTests, startKvCluster } from "../../support/simulate.ts";
+import { dataDir, type KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 import { inWorld, numberOf } from "../shards/in_world.ts";
@@ -21,21 +21,15 @@ interface Context {
   readonly events: NodeEvent[];
 }
 
-function test(
-  name: string,
-  options: { size: number; maxRaftState?: number },
-  body: (context: Context) => Promise<void>,
-): void {
-  Deno.test(`resumed start: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1, disk: { isShared: true } });
+const test = simulatedTests({
+  topic: "resumed start",
+  disk: { isShared: true },
+  async start(simulation, options: object): Promise<Context> {
     const events: NodeEvent[] = [];
-    const cluster = new KvCluster(simulation, { ...options, onEvent: (event) => void events.push(event) });
-    await simulation.run(async () => {
-      await cluster.startAll();
-      await body({ cluster, clerk: cluster.client(), events });
-    });
-  });
-}
+    const cluster = await startKvCluster(simulation, { ...options, onEvent: (event) => void events.push(event) });
+    return { cluster, clerk: cluster.client(), events };
+  },
+});
 
 async function age(clerk: Pick<Clerk, "put">): Promise<void> {
   for (let at = 0; at < writes; at++) await clerk.put("key", `${at}`.padEnd(4_000));

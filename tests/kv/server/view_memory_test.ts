@@ -4,9 +4,10 @@ import { groupViewRequest } from "../../../kv/shards/protocol.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import { ReplicatedMap } from "../../../raft/replicate/state/replicated_map.ts";
 import { fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "../../raft/replicate/app_cluster.ts";
 import { ShardedWorld } from "../../support/sharded_world.ts";
+import { simulatedTests } from "../../support/simulate.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 import { numberOf } from "../shards/in_world.ts";
@@ -56,51 +57,61 @@ interface Bench {
   pause(): Promise<void>;
 }
 
-function test(kind: string, name: string, body: (bench: Bench) => Promise<void>): void {
-  slow.test(`views of ${kind}: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1 });
-    await simulation.run(async () => {
-      const node = await kinds[kind]!(simulation);
-      const platform = simulation.process("reader").start();
-      await body({
-        async write(count) {
-          for (let at = 0; at < count; at++) await node.put(`k${at}`);
-        },
-        async open() {
-          const { chunks } = await fetchView(node.addresses, { ...platform, ...node });
-          return async (between) => {
-            for await (const _ of chunks) await between?.();
-          };
-        },
-        pause: () => sleep(simulation.clock, 100),
-      });
-    }, { timeoutMs: 300_000 });
-  });
+/** Starts a node of the given kind. */
+async function start(simulation: Simulation, { kind }: { kind: string }): Promise<Bench> {
+  const node = await kinds[kind]!(simulation);
+  const platform = simulation.process("reader").start();
+  return {
+    async write(count) {
+      for (let at = 0; at < count; at++) await node.put(`k${at}`);
+    },
+    async open() {
+      const { chunks } = await fetchView(node.addresses, { ...platform, ...node });
+      return async (between) => {
+        for await (const _ of chunks) await between?.();
+      };
+    },
+    pause: () => sleep(simulation.clock, 100),
+  };
 }
+
+const test = slow(simulatedTests({ start, limitMs: 300_000 }));
 
 for (const kind of Object.keys(kinds)) {
-  test(kind, "in a full state, a paused reader fails, and a prompt one does not", async ({ write, open, pause }) => {
-    await write(fullCount);
-    const paused = await open();
-    await write(fullCount / 2);
-    const prompt = await open();
-    await write(8);
-    await pause();
-    await prompt();
-    await assertRejects(() => paused(), Error, "this server ended this snapshot, because it has no memory left");
-  });
+  test(
+    `views of ${kind}: in a full state, a paused reader fails, and a prompt one does not`,
+    { kind },
+    async ({ write, open, pause }) => {
+      await write(fullCount);
+      const paused = await open();
+      await write(fullCount / 2);
+      const prompt = await open();
+      await write(8);
+      await pause();
+      await prompt();
+      await assertRejects(() => paused(), Error, "this server ended this snapshot, because it has no memory left");
+    },
+  );
 
-  test(kind, "a slow reader of a small state outlasts heavy writes", async ({ write, open, pause }) => {
-    await write(24);
-    const read = await open();
-    for (let round = 0; round < 6; round++) await write(24);
-    await read(pause);
-  });
+  test(
+    `views of ${kind}: a slow reader of a small state outlasts heavy writes`,
+    { kind },
+    async ({ write, open, pause }) => {
+      await write(24);
+      const read = await open();
+      for (let round = 0; round < 6; round++) await write(24);
+      await read(pause);
+    },
+  );
 }
 
-test("a store", "a busy key counts once, even in a full state", async ({ write, open, pause }) => {
-  await write(fullCount);
-  const read = await open();
-  for (let round = 0; round < fullCount / 2; round++) await write(1);
-  await read(pause);
-});
+test(
+  "views of a store: a busy key counts once, even in a full state",
+  { kind: "a store" },
+  async ({ write, open, pause }) => {
+    await write(fullCount);
+    const read = await open();
+    for (let round = 0; round < fullCount / 2; round++) await write(1);
+    await read(pause);
+  },
+);

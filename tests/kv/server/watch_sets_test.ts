@@ -37,7 +37,9 @@ test("the poll that adds a watch already advances its position", async (cluster,
   assertEquals(watch.progress.index, await cluster.client().watch({ key: "a" }).started);
 });
 
-slow(test)("a lost answer causes no gap, although the next one reports progress", async (cluster, simulation) => {
+slow(test)("a lost answer causes no gap, although the next one reports progress", {
+  thresholds: { "kvWatches.historyChanges": 32 },
+}, async (cluster, simulation) => {
   const [first, second] = await started(watcherOf(cluster), keysOf(2)) as [Watch, Watch];
   const value = nextValue(first);
   // The first poll has the position, so its retry alone would close the gap.
@@ -49,40 +51,36 @@ slow(test)("a lost answer causes no gap, although the next one reports progress"
   void nextValue(second);
   for (let at = 0; at < 16; at++) await cluster.client().put("other", "");
   assertEquals(await value, "new");
-}, { "kvWatches.historyChanges": 32 });
+});
 
-slow(test)(
-  "writes of other keys make a set report progress at most once per millisecond and watch",
-  async (cluster, simulation) => {
-    const writer = cluster.client();
-    (await started(watcherOf(cluster), keysOf(250))).forEach(nextValue);
-    await simulation.sleep(100);
-    let requests = 0;
-    simulation.network.intercept(({ from, kind }) => {
-      if (from === "watcher" && kind === "request") requests++;
-      return null;
-    });
-    for (let at = 0; at < 50; at++) await Promise.all([writer.put("other", ""), simulation.sleep(20)]);
-    assertEquals(requests, 1_000 / 250);
-  },
-  { "kvWatches.historyChanges": 4 },
-);
+slow(test)("writes of other keys make a set report progress at most once per millisecond and watch", {
+  thresholds: { "kvWatches.historyChanges": 4 },
+}, async (cluster, simulation) => {
+  const writer = cluster.client();
+  (await started(watcherOf(cluster), keysOf(250))).forEach(nextValue);
+  await simulation.sleep(100);
+  let requests = 0;
+  simulation.network.intercept(({ from, kind }) => {
+    if (from === "watcher" && kind === "request") requests++;
+    return null;
+  });
+  for (let at = 0; at < 50; at++) await Promise.all([writer.put("other", ""), simulation.sleep(20)]);
+  assertEquals(requests, 1_000 / 250);
+});
 
-slow(test)(
-  "quiet keys among busy ones survive a failover; only a slow consumer is compacted",
-  async (cluster, simulation) => {
-    const writer = cluster.client();
-    const [slow, ...quiet] = await started(watcherOf(cluster), ["busy", "a", "c"]) as [Watch, ...Watch[]];
-    const values = quiet.map(nextValue);
-    await simulation.sleep(100);
-    for (let at = 0; at < 100; at++) await writer.put("busy", "");
-    cluster.kill("n1");
-    assertEquals(await nextValue(slow), "compacted");
-    for (const key of ["a", "c"]) await writer.put(key, key);
-    assertEquals(await Promise.all(values), ["a", "c"]);
-  },
-  { "kvWatches.historyChanges": 32, "kvWatches.archiveBytes": 0 },
-);
+slow(test)("quiet keys among busy ones survive a failover; only a slow consumer is compacted", {
+  thresholds: { "kvWatches.historyChanges": 32, "kvWatches.archiveBytes": 0 },
+}, async (cluster, simulation) => {
+  const writer = cluster.client();
+  const [slow, ...quiet] = await started(watcherOf(cluster), ["busy", "a", "c"]) as [Watch, ...Watch[]];
+  const values = quiet.map(nextValue);
+  await simulation.sleep(100);
+  for (let at = 0; at < 100; at++) await writer.put("busy", "");
+  cluster.kill("n1");
+  assertEquals(await nextValue(slow), "compacted");
+  for (const key of ["a", "c"]) await writer.put(key, key);
+  assertEquals(await Promise.all(values), ["a", "c"]);
+});
 
 slow(test)("changes that exceed one answer arrive once and in order, also across a restart", async (cluster) => {
   const [writer, watcher] = [cluster.client(), watcherOf(cluster)];

@@ -4,21 +4,18 @@
  * @module
  */
 import type { ShardChange } from "../../../kv/shards/config.ts";
-import { type NetworkProfile, Simulation } from "../../../raft/testing/mod.ts";
+import type { NetworkProfile, Simulation } from "../../../raft/testing/mod.ts";
 import { ShardedWorld, type ShardedWorldOptions } from "../../support/sharded_world.ts";
+import { simulate, started } from "../../support/simulate.ts";
 
 /** Starts all servers, and runs a test. */
-export async function inWorld(
+export function inWorld(
   options: ShardedWorldOptions,
   test: (world: ShardedWorld, simulation: Simulation) => Promise<void>,
   network: Partial<NetworkProfile> = {},
 ): Promise<void> {
-  using simulation = new Simulation({ seed: 1, network });
-  const world = new ShardedWorld(simulation, options);
-  await simulation.run(async () => {
-    world.startAll();
-    await test(world, simulation);
-  }, { timeoutMs: 300_000 });
+  const start = (simulation: Simulation) => started(ShardedWorld)(simulation, options);
+  return simulate({ start, network, limitMs: 300_000 }, test);
 }
 
 /** Returns the number of the configuration that a change has created. */

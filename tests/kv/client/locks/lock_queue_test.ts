@@ -1,27 +1,17 @@
 /** Waiting for locks on a simulated cluster. The scenario in `tests/simulation/locks/` adds faults. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ClerkError, Election, Lock } from "../../../../kv/mod.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
 import { addToken } from "../../../simulation/operations/administration.ts";
-import { type ClusterOptions, KvCluster } from "../../../support/simulated_cluster.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 import { assertCode } from "../../assert_code.ts";
 import { FakeCluster, operationsIn, type Seen, withClerks } from "../../fake_cluster.ts";
 import { slow } from "../../../support/slow.ts";
 
-async function inCluster(
-  options: ClusterOptions<{ upgradeAfterMs: number }>,
-  test: (cluster: KvCluster, simulation: Simulation) => Promise<void>,
-): Promise<void> {
-  using simulation = new Simulation({ seed: 1 });
-  const cluster = new KvCluster(simulation, options);
-  await simulation.run(async () => {
-    await cluster.startAll();
-    await test(cluster, simulation);
-  }, { timeoutMs: 300_000 });
-}
+const test = simulatedTests({ limitMs: 300_000 });
 
-slow.test("lock queue: eight contenders take turns in a fixed order, across a failover", () =>
-  inCluster({}, async (cluster, simulation) => {
+slow(test)(
+  "lock queue: eight contenders take turns in a fixed order, across a failover",
+  async (cluster, simulation) => {
     const first = await new Lock(cluster.client(), "l").acquire();
     const turns: number[] = [];
     const contenders: Promise<void>[] = [];
@@ -41,10 +31,12 @@ slow.test("lock queue: eight contenders take turns in a fixed order, across a fa
     await first.release();
     await Promise.all(contenders);
     assertEquals(turns.join(""), "01234567".repeat(3));
-  }));
+  },
+);
 
-Deno.test("lock queue: a handover does not wait for a heartbeat, whichever node the waiter knows", () =>
-  inCluster({}, async (cluster, simulation) => {
+test(
+  "lock queue: a handover does not wait for a heartbeat, whichever node the waiter knows",
+  async (cluster, simulation) => {
     const lock = new Lock(cluster.client(), "l");
     for (const [id, address] of Object.entries(cluster.peers)) {
       const held = await lock.acquire();
@@ -55,26 +47,28 @@ Deno.test("lock queue: a handover does not wait for a heartbeat, whichever node 
       assert(simulation.nowMs - releasedMs < 5, `${simulation.nowMs - releasedMs} ms of virtual time through ${id}`);
       await next.release();
     }
-  }));
+  },
+);
 
-Deno.test("lock queue: a read-only observer of an election sees a dead leader's lock expire, although no client writes", () =>
-  inCluster({ size: 1 }, async (cluster, simulation) => {
-    const [{ addresses }, ports] = [cluster, { ...cluster.platform(), token: undefined, timeoutMs: 10_000 }];
-    const rights = { read: true, write: true, admin: true, prefix: null };
-    const admin = await addToken(addresses, ports, { ...rights, name: "admin" });
-    const readOnly = { ...rights, name: "observer", write: false, admin: false };
-    const observer = cluster.client("observer", {
-      token: await addToken(addresses, { ...ports, token: admin }, readOnly),
-    });
-    await new Election(cluster.client("leader", { token: admin }), "e", { leaseMs: 2_000 }).campaign("a");
-    simulation.process("leader").kill();
-    await simulation.sleep(1_000);
-    const { remainingMs } = await observer.lockState("election/e");
-    assert(remainingMs > 0 && remainingMs <= 1_000, `${remainingMs} ms are left`);
-    const leaders = new Election(observer, "e").observe();
-    assertEquals((await leaders.next()).value?.value, "a");
-    assertEquals((await leaders.next()).value, null);
-  }));
+test("lock queue: a read-only observer of an election sees a dead leader's lock expire, although no client writes", {
+  size: 1,
+}, async (cluster, simulation) => {
+  const [{ addresses }, ports] = [cluster, { ...cluster.platform(), token: undefined, timeoutMs: 10_000 }];
+  const rights = { read: true, write: true, admin: true, prefix: null };
+  const admin = await addToken(addresses, ports, { ...rights, name: "admin" });
+  const readOnly = { ...rights, name: "observer", write: false, admin: false };
+  const observer = cluster.client("observer", {
+    token: await addToken(addresses, { ...ports, token: admin }, readOnly),
+  });
+  await new Election(cluster.client("leader", { token: admin }), "e", { leaseMs: 2_000 }).campaign("a");
+  simulation.process("leader").kill();
+  await simulation.sleep(1_000);
+  const { remainingMs } = await observer.lockState("election/e");
+  assert(remainingMs > 0 && remainingMs <= 1_000, `${remainingMs} ms are left`);
+  const leaders = new Election(observer, "e").observe();
+  assertEquals((await leaders.next()).value?.value, "a");
+  assertEquals((await leaders.next()).value, null);
+});
 
 Deno.test("lock queue: a transaction writes only while the lock is held under its token", () =>
   withClerks(async (cluster, first) => {

@@ -2,8 +2,9 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ClerkError } from "../../../../kv/mod.ts";
 import type { FailedJob, Queue, QueueCounts, QueueWorker, RunningJob, WorkOptions } from "../../../../kv/mod.ts";
-import { Simulation, type SimulationOptions } from "../../../../raft/testing/mod.ts";
+import type { Simulation, SimulationOptions } from "../../../../raft/testing/mod.ts";
 import { type AnyClerk, queueName, QueueStore } from "../../../simulation/queues/store.ts";
+import { simulate } from "../../../support/simulate.ts";
 import { slow } from "../../../support/slow.ts";
 import { until } from "../../../support/until.ts";
 
@@ -129,20 +130,20 @@ export class World {
 
 type Body = (world: World, simulation: Simulation) => Promise<void>;
 
-export async function inQueueWorld(
+export function inQueueWorld(
   body: Body,
   isSharded = false,
   options: Partial<SimulationOptions> = {},
 ): Promise<void> {
-  using simulation = new Simulation({ seed: 1, ...options });
-  await simulation.run(async () => {
+  const start = async (simulation: Simulation): Promise<World> => {
     const store = new QueueStore(simulation, 1, isSharded);
     await store.start();
     const world = new World(simulation, store);
     // Waits for the first election, and opens the session.
     await world.clerk.delete(queueName);
-    await body(world, simulation);
-  }, { timeoutMs: 300_000 });
+    return world;
+  };
+  return simulate({ ...options, start, limitMs: 300_000 }, body);
 }
 
 export function test(name: string, body: Body): void {

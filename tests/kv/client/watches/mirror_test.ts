@@ -3,18 +3,16 @@ import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { ClerkError } from "../../../../kv/client/errors.ts";
 import { KvServer } from "../../../../kv/mod.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
 import { inWorld, numberOf } from "../../shards/in_world.ts";
 import { slow } from "../../../support/slow.ts";
 
-async function inCluster(test: (cluster: KvCluster, simulation: Simulation) => Promise<void>): Promise<void> {
-  using simulation = new Simulation({ seed: 1 });
-  await simulation.run(() => test(new KvCluster(simulation), simulation), { timeoutMs: 300_000 });
-}
+const test = simulatedTests({ limitMs: 300_000, start: (simulation) => new KvCluster(simulation) });
 
-slow.test("mirror: follows its prefix, applies a transaction at once, and is stale only without a majority", () =>
-  inCluster(async (cluster, simulation) => {
+slow(test)(
+  "mirror: follows its prefix, applies a transaction at once, and is stale only without a majority",
+  async (cluster, simulation) => {
     await cluster.startAll();
     await using clerk = cluster.client();
     await clerk.putJson("config/a", { on: true });
@@ -45,19 +43,19 @@ slow.test("mirror: follows its prefix, applies a transaction at once, and is sta
       true,
       [],
     ]);
-  }));
+  },
+);
 
-Deno.test("mirror: fails without a cluster or a prefix, and ends with its Clerk", () =>
-  inCluster(async (cluster) => {
-    const clerk = cluster.client();
-    assertEquals((await assertRejects(() => clerk.mirror({ prefix: "" }), ClerkError, "10000 ms")).code, "timeout");
-    await assertRejects(() => clerk.mirror({} as never), ClerkError, "prefix is missing");
-    await cluster.startAll();
-    const mirror = await clerk.mirror({ prefix: "" });
-    await clerk.close();
-    await cluster.until("the mirror has ended", () => mirror.signal.aborted);
-    assert(mirror.isStale);
-  }));
+test("mirror: fails without a cluster or a prefix, and ends with its Clerk", async (cluster) => {
+  const clerk = cluster.client();
+  assertEquals((await assertRejects(() => clerk.mirror({ prefix: "" }), ClerkError, "10000 ms")).code, "timeout");
+  await assertRejects(() => clerk.mirror({} as never), ClerkError, "prefix is missing");
+  await cluster.startAll();
+  const mirror = await clerk.mirror({ prefix: "" });
+  await clerk.close();
+  await cluster.until("the mirror has ended", () => mirror.signal.aborted);
+  assert(mirror.isStale);
+});
 
 slow.test("mirror: follows a sharded store through a move, and is stale while one group is down", () =>
   inWorld({ groups: [1, 2], servers: 1 }, async (world, simulation) => {
@@ -78,22 +76,21 @@ slow.test("mirror: follows a sharded store through a move, and is stale while on
     assertEquals([mirror.size, mirror.isStale], [20, false]);
   }));
 
-Deno.test("mirror: logs a callback that throws or rejects, and continues", () =>
-  inCluster(async (cluster) => {
-    await cluster.startAll();
-    await using clerk = cluster.client();
-    const logged: string[] = [];
-    using _ = stub(console, "error", (_message, error) => void logged.push(String(error)));
-    const onChange = ([key]: readonly string[]) => {
-      if (key === "config/throws") throw new Error(key);
-      return Promise.reject(new Error(key));
-    };
-    await using _config = await clerk.mirror({ prefix: "config/" }, { onChange });
-    for (const key of ["config/throws", "config/rejects", "config/last"]) {
-      await clerk.put(key, "1");
-      await cluster.until(`the error of ${key}`, () => logged.includes(`Error: ${key}`));
-    }
-  }));
+test("mirror: logs a callback that throws or rejects, and continues", async (cluster) => {
+  await cluster.startAll();
+  await using clerk = cluster.client();
+  const logged: string[] = [];
+  using _ = stub(console, "error", (_message, error) => void logged.push(String(error)));
+  const onChange = ([key]: readonly string[]) => {
+    if (key === "config/throws") throw new Error(key);
+    return Promise.reject(new Error(key));
+  };
+  await using _config = await clerk.mirror({ prefix: "config/" }, { onChange });
+  for (const key of ["config/throws", "config/rejects", "config/last"]) {
+    await clerk.put(key, "1");
+    await cluster.until(`the error of ${key}`, () => logged.includes(`Error: ${key}`));
+  }
+});
 
 Deno.test("mirror: a key outside the prefix is refused, not reported as missing", async () => {
   await using server = await KvServer.inMemory();

@@ -5,9 +5,8 @@
 import { assertEquals } from "@std/assert";
 import type { KeyCalls } from "../../../../kv/client/key_calls.ts";
 import type { Watch } from "../../../../kv/client/watches/watch.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
 import { RollingReplacement } from "../../../support/rolling_replacement.ts";
-import { KvCluster } from "../../../support/simulated_cluster.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 import { inWorld } from "../../shards/in_world.ts";
 
@@ -25,50 +24,43 @@ function nextValue(watch: Watch): Promise<unknown> {
   return watch.next().then(({ value }) => value?.kind === "put" && value.value, (error) => error.name);
 }
 
-async function withCluster(test: (cluster: KvCluster) => Promise<void>, options = {}): Promise<void> {
-  using _thresholds = setThresholds(smallHistory);
-  using simulation = new Simulation({ seed: 1 });
-  const cluster = new KvCluster(simulation, options);
-  await simulation.run(async () => {
-    await cluster.startAll();
-    await cluster.client().put("started", "");
-    await test(cluster);
-  }, { timeoutMs: 300_000 });
-}
+const test = simulatedTests({
+  thresholds: smallHistory,
+  limitMs: 300_000,
+  prepare: (cluster) => cluster.client().put("started", ""),
+});
 
 /** Client options that make a client connect to n1 first. */
 const firstServer = { random: { next: () => 0 } };
 
-Deno.test("watch failover: a change made while the node is silent arrives, however many other changes follow", async () => {
-  await withCluster(async (cluster) => {
-    const [writer, watcher] = [cluster.client(), cluster.client("watcher", firstServer)];
-    const watches = [watcher.watch({ key: "config/a" }), watcher.watch({ prefix: "config/" })];
-    await Promise.all(watches.map(({ started }) => started));
-    const values = watches.map(nextValue);
-    await cluster.simulation.sleep(100);
-    cluster.kill("n1", "power");
-    await flood(writer, "beats/");
-    await writer.put("config/a", "new");
-    await flood(writer, "users/");
-    assertEquals(await Promise.all(values), ["new", "new"]);
-  });
+test("watch failover: a change made while the node is silent arrives, however many other changes follow", async (cluster) => {
+  const [writer, watcher] = [cluster.client(), cluster.client("watcher", firstServer)];
+  const watches = [watcher.watch({ key: "config/a" }), watcher.watch({ prefix: "config/" })];
+  await Promise.all(watches.map(({ started }) => started));
+  const values = watches.map(nextValue);
+  await cluster.simulation.sleep(100);
+  cluster.kill("n1", "power");
+  await flood(writer, "beats/");
+  await writer.put("config/a", "new");
+  await flood(writer, "users/");
+  assertEquals(await Promise.all(values), ["new", "new"]);
 });
 
-Deno.test("watch failover: a quiet key among busy keys resumes from the position that its node last reported", async () => {
-  await withCluster(async (cluster) => {
-    const writer = cluster.client();
-    const watch = cluster.client("watcher", firstServer).watch({ key: "users/2x" });
-    await watch.started;
-    const value = nextValue(watch);
-    await flood(writer, "users/");
-    cluster.kill("n1");
-    await writer.put("users/2x", "new");
-    assertEquals(await value, "new");
-  });
+test("watch failover: a quiet key among busy keys resumes from the position that its node last reported", async (cluster) => {
+  const writer = cluster.client();
+  const watch = cluster.client("watcher", firstServer).watch({ key: "users/2x" });
+  await watch.started;
+  const value = nextValue(watch);
+  await flood(writer, "users/");
+  cluster.kill("n1");
+  await writer.put("users/2x", "new");
+  assertEquals(await value, "new");
 });
 
-Deno.test("watch failover: if the client's only configured node has restarted without the history, another member serves the watch", async () => {
-  await withCluster(async (cluster) => {
+test(
+  "watch failover: if the client's only configured node has restarted without the history, another member serves the watch",
+  { maxRaftState: 2_000 },
+  async (cluster) => {
     const writer = cluster.client();
     const watch = cluster.client("watcher", {}, [cluster.address("n1")]).watch({ key: "a" });
     await watch.started;
@@ -77,23 +69,24 @@ Deno.test("watch failover: if the client's only configured node has restarted wi
     await cluster.stop("n1");
     await cluster.start("n1");
     assertEquals(await nextValue(watch), "new");
-  }, { maxRaftState: 2_000 });
-});
+  },
+);
 
-Deno.test("watch failover: a single node that is killed after a snapshot resumes its waiting watches", async () => {
-  await withCluster(async (cluster) => {
-    const writer = cluster.client();
-    const watch = cluster.client("watcher").watch({ key: "a" });
-    await watch.started;
-    const value = nextValue(watch);
-    await cluster.simulation.sleep(100);
-    for (let at = 0; at < 4; at++) await writer.put("other", "x".repeat(1_500));
-    await cluster.simulation.sleep(1_000);
-    cluster.kill("n1");
-    await cluster.start("n1");
-    await writer.put("a", "new");
-    assertEquals(await value, "new");
-  }, { size: 1, maxRaftState: 2_000 });
+test("watch failover: a single node that is killed after a snapshot resumes its waiting watches", {
+  size: 1,
+  maxRaftState: 2_000,
+}, async (cluster) => {
+  const writer = cluster.client();
+  const watch = cluster.client("watcher").watch({ key: "a" });
+  await watch.started;
+  const value = nextValue(watch);
+  await cluster.simulation.sleep(100);
+  for (let at = 0; at < 4; at++) await writer.put("other", "x".repeat(1_500));
+  await cluster.simulation.sleep(1_000);
+  cluster.kill("n1");
+  await cluster.start("n1");
+  await writer.put("a", "new");
+  assertEquals(await value, "new");
 });
 
 Deno.test("watch failover: a sharded watch survives the loss of each server of its group", async () => {
@@ -117,21 +110,19 @@ Deno.test("watch failover: a sharded watch survives the loss of each server of i
   });
 });
 
-Deno.test("a Clerk that only watched, or only wrote, while all nodes were replaced can make every kind of call", async () => {
-  await withCluster(async (cluster) => {
-    const [watcher, writer] = [cluster.client("watcher"), cluster.client("writer")];
-    const watch = watcher.watch({ key: "a" });
-    await watch.started;
-    const replacement = new RollingReplacement(cluster);
-    for (const id of cluster.ids) {
-      const value = nextValue(watch);
-      await replacement.replace(id);
-      await cluster.simulation.sleep(6_000);
-      await writer.put("a", id, { timeoutMs: 60_000 });
-      assertEquals(await value, id);
-    }
-    assertEquals(await watcher.get("a"), "n3");
-    assertEquals((await writer.follow("a").next()).value?.value, "n3");
-    assertEquals((await Array.fromAsync(writer.snapshot({ prefix: "a" }))).map(({ value }) => value), ["n3"]);
-  });
+test("a Clerk that only watched, or only wrote, while all nodes were replaced can make every kind of call", async (cluster) => {
+  const [watcher, writer] = [cluster.client("watcher"), cluster.client("writer")];
+  const watch = watcher.watch({ key: "a" });
+  await watch.started;
+  const replacement = new RollingReplacement(cluster);
+  for (const id of cluster.ids) {
+    const value = nextValue(watch);
+    await replacement.replace(id);
+    await cluster.simulation.sleep(6_000);
+    await writer.put("a", id, { timeoutMs: 60_000 });
+    assertEquals(await value, id);
+  }
+  assertEquals(await watcher.get("a"), "n3");
+  assertEquals((await writer.follow("a").next()).value?.value, "n3");
+  assertEquals((await Array.fromAsync(writer.snapshot({ prefix: "a" }))).map(({ value }) => value), ["n3"]);
 });

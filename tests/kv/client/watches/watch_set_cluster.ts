@@ -5,28 +5,19 @@
  */
 import type { Clerk } from "../../../../kv/client/clerk.ts";
 import type { Watch } from "../../../../kv/client/watches/watch.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
 import { nodeKey } from "../../../support/node_key.ts";
-import { KvCluster } from "../../../support/simulated_cluster.ts";
-import { setThresholds } from "../../../support/thresholds.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
+import type { KvCluster } from "../../../support/simulated_cluster.ts";
 
 /** Runs a test with three nodes, in which even a single watch uses a set. */
-export function test(
-  name: string,
-  run: (cluster: KvCluster, simulation: Simulation) => Promise<void>,
-  thresholds = {},
-): void {
-  Deno.test(`watch set: ${name}`, async () => {
-    using _thresholds = setThresholds({ "kvWatchSet.ownPolls": 0, ...thresholds });
-    using simulation = new Simulation({ seed: 1, cost: { unitMs: 0.001, maxTurnUnits: 50_000 } });
-    const cluster = new KvCluster(simulation, { nodeKey });
-    await simulation.run(async () => {
-      await cluster.startAll();
-      await cluster.client().put("started", "");
-      await run(cluster, simulation);
-    }, { timeoutMs: 120_000 });
-  });
-}
+export const test = simulatedTests({
+  topic: "watch set",
+  nodeKey,
+  thresholds: { "kvWatchSet.ownPolls": 0 },
+  cost: { unitMs: 0.001, maxTurnUnits: 50_000 },
+  limitMs: 120_000,
+  prepare: (cluster) => cluster.client().put("started", ""),
+});
 
 /** Returns a client that connects to n1 first. */
 export function watcherOf(cluster: KvCluster, token?: string): Clerk {

@@ -4,7 +4,9 @@ import type { Watch } from "../../../../kv/client/watches/watch.ts";
 import { maxWaitingWatches } from "../../../../kv/limits.ts";
 import { keysOf, nextValue, started, test, watcherOf } from "./watch_set_cluster.ts";
 
-test("idle watches, and events beside them, cost the same for 20 and 600 watches", async (cluster, simulation) => {
+test("idle watches, and events beside them, cost the same for 20 and 600 watches", {
+  thresholds: { "kvWatchSet.ownPolls": 8 },
+}, async (cluster, simulation) => {
   const { network } = simulation;
   const writer = cluster.client();
   const totals = (): number[] => [
@@ -26,7 +28,7 @@ test("idle watches, and events beside them, cost the same for 20 and 600 watches
   const [few, many] = [await costOf(20), await costOf(600)];
   // The bytes include one or two refreshes of the member list.
   assert(many.every((cost, at) => cost < 1.5 * (few[at] ?? NaN)), `bytes and work: ${many} against ${few}`);
-}, { "kvWatchSet.ownPolls": 8 });
+});
 
 test("watches leave a node that is cut off, even while others keep joining", async (cluster, simulation) => {
   const [first, ...others] = await started(watcherOf(cluster), keysOf(100)) as [Watch, ...Watch[]];
@@ -56,16 +58,14 @@ test("more watches than one node holds spread over the nodes", async (cluster, s
   assertEquals(new Set(await Promise.all(values)), new Set(["new"]));
 });
 
-test(
-  "a busy watch that polls alone leaves a silent node early, even beside an idle one",
-  async (cluster, simulation) => {
-    const writer = cluster.client();
-    const [idle, busy] = await started(watcherOf(cluster), ["idle", "busy"]) as [Watch, Watch];
-    void nextValue(idle);
-    await Promise.all([nextValue(busy), writer.put("busy", "old")]);
-    simulation.network.block("n1", "watcher");
-    await writer.put("busy", "new");
-    assertEquals(await Promise.race([nextValue(busy), simulation.sleep(3_500)]), "new");
-  },
-  { "kvWatchSet.ownPolls": 8 },
-);
+test("a busy watch that polls alone leaves a silent node early, even beside an idle one", {
+  thresholds: { "kvWatchSet.ownPolls": 8 },
+}, async (cluster, simulation) => {
+  const writer = cluster.client();
+  const [idle, busy] = await started(watcherOf(cluster), ["idle", "busy"]) as [Watch, Watch];
+  void nextValue(idle);
+  await Promise.all([nextValue(busy), writer.put("busy", "old")]);
+  simulation.network.block("n1", "watcher");
+  await writer.put("busy", "new");
+  assertEquals(await Promise.race([nextValue(busy), simulation.sleep(3_500)]), "new");
+});

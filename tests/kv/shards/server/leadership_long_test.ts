@@ -2,7 +2,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { KvServer, ShardClerk, ShardController, ShardServer } from "../../../../mod.ts";
 import { MembersClient } from "../../../../raft/mod.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../../raft/testing/mod.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 import { SimulatedCluster } from "../../../support/simulated_cluster.ts";
 
 const listen = "127.0.0.1:7100";
@@ -28,20 +29,18 @@ class Group extends SimulatedCluster<ShardServer, { controllers: string[] }, Sha
 }
 
 /** Runs a scenario in a group that serves while n1 is down. */
-function test(name: string, preferred: string[], scenario: (group: Group, clerk: ShardClerk) => Promise<void>): void {
-  Deno.test(`group leadership: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1 });
-    const group = new Group(simulation, preferred);
-    await simulation.run(async () => {
-      await Promise.all([group.startController(), group.startAll()]);
-      await new ShardController([listen], { ...group.platform(), shardCount: 1 }).join({ 1: group.addresses });
-      await group.stop("n1");
-      const clerk = group.client();
-      await clerk.put("key", "before");
-      await scenario(group, clerk);
-    });
-  });
-}
+const test = simulatedTests({
+  topic: "group leadership",
+  start: (simulation, { preferred }: { preferred: string[] }) => new Group(simulation, preferred),
+  async around(group, body) {
+    await Promise.all([group.startController(), group.startAll()]);
+    await new ShardController([listen], { ...group.platform(), shardCount: 1 }).join({ 1: group.addresses });
+    await group.stop("n1");
+    const clerk = group.client();
+    await clerk.put("key", "before");
+    await body(group, clerk);
+  },
+});
 
 async function assertNoElection(group: Group): Promise<void> {
   const { term } = group;
@@ -49,28 +48,36 @@ async function assertNoElection(group: Group): Promise<void> {
   assertEquals(group.term, term);
 }
 
-test("a healthy preferred node leads after 5 s", ["n1"], async (group, clerk) => {
+test("a healthy preferred node leads after 5 s", { preferred: ["n1"] }, async (group, clerk) => {
   await group.start("n1");
   await group.until("n1 to lead", () => group.leader() === "n1", 5_800);
   await clerk.put("key", "after", { timeoutMs: 500 });
 });
 
-test("a preferred node waits for the controller, and the group serves meanwhile", ["n1"], async (group, clerk) => {
-  group.kill("c");
-  await group.start("n1");
-  await assertNoElection(group);
-  await clerk.put("key", "after", { timeoutMs: 500 });
-  await group.startController();
-  await group.until("n1 to lead", () => group.leader() === "n1", 4_000);
-});
+test(
+  "a preferred node waits for the controller, and the group serves meanwhile",
+  { preferred: ["n1"] },
+  async (group, clerk) => {
+    group.kill("c");
+    await group.start("n1");
+    await assertNoElection(group);
+    await clerk.put("key", "after", { timeoutMs: 500 });
+    await group.startController();
+    await group.until("n1 to lead", () => group.leader() === "n1", 4_000);
+  },
+);
 
-test("a preferred node that cannot reach the controller gets no transfer", ["n1"], async (group, clerk) => {
-  await group.restartCutOff("n1");
-  await assertNoElection(group);
-  await clerk.put("key", "after", { timeoutMs: 500 });
-});
+test(
+  "a preferred node that cannot reach the controller gets no transfer",
+  { preferred: ["n1"] },
+  async (group, clerk) => {
+    await group.restartCutOff("n1");
+    await assertNoElection(group);
+    await clerk.put("key", "after", { timeoutMs: 500 });
+  },
+);
 
-test("a preferred node that is slow to answer is asked once at a time", ["n1"], async (group) => {
+test("a preferred node that is slow to answer is asked once at a time", { preferred: ["n1"] }, async (group) => {
   await group.restartCutOff("n1");
   await group.simulation.sleep(5_000);
   let frames = 0;
@@ -83,24 +90,36 @@ test("a preferred node that is slow to answer is asked once at a time", ["n1"], 
   assert(frames > 0 && frames <= 6, `${frames} frames in 10 s`);
 });
 
-test("a leader that cannot reach the controller gives way once, even if preferred", ["n1"], async (group, clerk) => {
-  await group.restartCutOff("n1");
-  await new MembersClient(group.addresses, group.platform()).lead("n1");
-  await clerk.put("key", "after", { timeoutMs: 8_000 });
-  await assertNoElection(group);
-});
+test(
+  "a leader that cannot reach the controller gives way once, even if preferred",
+  { preferred: ["n1"] },
+  async (group, clerk) => {
+    await group.restartCutOff("n1");
+    await new MembersClient(group.addresses, group.platform()).lead("n1");
+    await clerk.put("key", "after", { timeoutMs: 8_000 });
+    await assertNoElection(group);
+  },
+);
 
-test("a leader that stops passes over a node that cannot reach the controller", [], async (group, clerk) => {
-  await group.restartCutOff("n1");
-  await group.stop(group.leader()!);
-  await clerk.put("key", "after", { timeoutMs: 1_000 });
-});
+test(
+  "a leader that stops passes over a node that cannot reach the controller",
+  { preferred: [] },
+  async (group, clerk) => {
+    await group.restartCutOff("n1");
+    await group.stop(group.leader()!);
+    await clerk.put("key", "after", { timeoutMs: 1_000 });
+  },
+);
 
-test("a leader stays while no node reaches the controller, and when it returns", [], async (group, clerk) => {
-  await group.start("n1");
-  group.kill("c");
-  await new MembersClient(group.addresses, group.platform()).lead();
-  await assertNoElection(group);
-  await Promise.all([assertNoElection(group), group.startController()]);
-  await clerk.put("key", "after");
-});
+test(
+  "a leader stays while no node reaches the controller, and when it returns",
+  { preferred: [] },
+  async (group, clerk) => {
+    await group.start("n1");
+    group.kill("c");
+    await new MembersClient(group.addresses, group.platform()).lead();
+    await assertNoElection(group);
+    await Promise.all([assertNoElection(group), group.startController()]);
+    await clerk.put("key", "after");
+  },
+);
