@@ -16,8 +16,9 @@ import type { ReplicaOptions } from "../../raft/node/contracts/options.ts";
 import type { NodeStatus } from "../../raft/node/contracts/status.ts";
 import type { ImportOptions, NodeOptions, Platform, SnapshotSource, SubmitOptions } from "../../raft/mod.ts";
 import { sourceOf } from "../../raft/rsm/machine/state_machine.ts";
-import { Simulation } from "../../raft/testing/mod.ts";
-import { type ClusterOptions, SimulatedCluster } from "./simulated_cluster.ts";
+import type { Simulation } from "../../raft/testing/mod.ts";
+import { simulatedTests } from "./simulate.ts";
+import { type ClusterOptions, type ServerKind, SimulatedCluster } from "./simulated_cluster.ts";
 
 /** What a test may change about the program. */
 export interface ProgramOptions extends ReplicaOptions {
@@ -178,24 +179,23 @@ type TestOptions = ClusterOptions<ProgramOptions> & { readonly seed?: number };
 type TestBody = (context: LayerContext) => Promise<void>;
 
 /** Defines a test of one layer, in virtual time. */
-export function testLayer(layer: Layer, name: string, { seed = 1, ...options }: TestOptions, body: TestBody): void {
-  Deno.test(`${layer}: ${name}`, async () => {
-    using simulation = new Simulation({ seed });
-    await simulation.run(async () => {
-      const cluster: LayerContext["cluster"] = new SimulatedCluster<Program, ProgramOptions, MembersClient, unknown>(
-        simulation,
-        {
-          start: (options) => new programs[layer](options).start(),
-          connect: (addresses, options) => new MembersClient(addresses, options),
-        },
-        { limits: { maxRetainedBytes: 0 }, ...options },
-      );
-      const all = await cluster.startAll();
-      await cluster.until("a leader", () => all.every(({ server }) => server.leader !== null));
-      const leader = cluster.server(cluster.leader() ?? "");
-      await body({ layer, simulation, cluster, leader, followers: all.filter((one) => one !== leader) });
-      await cluster.stopAll();
-    }, { timeoutMs: 600_000 });
+export function testLayer(layer: Layer, name: string, options: TestOptions, body: TestBody): void {
+  const kind: ServerKind<Program, ProgramOptions, MembersClient, unknown> = {
+    start: (options) => new programs[layer](options).start(),
+    connect: (addresses, options) => new MembersClient(addresses, options),
+  };
+  const test = simulatedTests({
+    topic: layer,
+    limitMs: 600_000,
+    limits: { maxRetainedBytes: 0 },
+    start: (simulation, options) => new SimulatedCluster(simulation, kind, options),
+  });
+  test(name, options, async (cluster, simulation) => {
+    const all = await cluster.startAll();
+    await cluster.until("a leader", () => all.every(({ server }) => server.leader !== null));
+    const leader = cluster.server(cluster.leader() ?? "");
+    await body({ layer, simulation, cluster, leader, followers: all.filter((one) => one !== leader) });
+    await cluster.stopAll();
   });
 }
 

@@ -5,11 +5,7 @@
  */
 import type { KvServerOptions } from "../../kv/mod.ts";
 import { MembersClient } from "../../raft/members/client.ts";
-import { nonVoterProblem } from "../../raft/core/configuration.ts";
-// Not an assertion library: the workers of the swarm have no import map, and a web page has no node:assert.
-import { invariant } from "../../raft/core/invariant.ts";
-import { Simulation } from "../../raft/testing/mod.ts";
-import { type ClusterOptions, dataDir, KvCluster, type StartOptions } from "./simulated_cluster.ts";
+import { dataDir, KvCluster, type StartOptions } from "./simulated_cluster.ts";
 
 /** The voters are n1, n2 and so on. */
 export class NonVoterWorld extends KvCluster {
@@ -55,25 +51,4 @@ export class NonVoterWorld extends KvCluster {
     await this.simulation.sleep(3_000);
     return await this.roles();
   }
-}
-
-/** Defines a test that begins with a running cluster of voters. */
-export function testWorld(
-  name: string,
-  options: ClusterOptions<KvServerOptions>,
-  body: (world: NonVoterWorld, simulation: Simulation) => Promise<void>,
-): void {
-  Deno.test(`non-voters: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1 });
-    await simulation.run(async () => {
-      const world = new NonVoterWorld(simulation, options);
-      await world.startAll();
-      await world.until("a leader", () => world.leader() !== null);
-      await body(world, simulation);
-      for (const server of world.servers.values()) {
-        const problem = nonVoterProblem(server.service.node.status().configuration);
-        invariant(problem === null, `${problem}`);
-      }
-    }, { timeoutMs: 600_000 });
-  });
 }

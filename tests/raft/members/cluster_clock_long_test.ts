@@ -2,11 +2,11 @@
  * Tests of cluster time when clocks are wrong. Leases must expire on time, neither immediately nor a day late.
  */
 import { assert, assertAlmostEquals, assertEquals, assertMatch } from "@std/assert";
-import { Clerk, type NodeEvent } from "../../../mod.ts";
+import type { Clerk, NodeEvent } from "../../../mod.ts";
 import { ClusterClock } from "../../../raft/members/clocks.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../raft/testing/mod.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
-import { KvCluster } from "../../support/simulated_cluster.ts";
+import { simulate } from "../../support/simulate.ts";
 
 const dayMs = 24 * 3_600_000;
 
@@ -62,12 +62,9 @@ interface World {
 
 /** Runs a test against three servers and a client. */
 async function withCluster(run: (clerk: Clerk, world: World) => Promise<void>): Promise<void> {
-  using simulation = new Simulation({ seed: 11 });
   const events: string[] = [];
   const onEvent = ({ node, event }: NodeEvent): void => void (/^cl/.test(event) && events.push(`${node} ${event}`));
-  await simulation.run(async () => {
-    const cluster = new KvCluster(simulation, { onEvent });
-    await cluster.startAll();
+  await simulate({ seed: 11, onEvent }, async (cluster, simulation) => {
     const clerk = cluster.client();
     await clerk.put("a", "b");
     await run(clerk, {

@@ -2,8 +2,8 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { CallError } from "../../../raft/rsm/service/client/contracts/call_error.ts";
 import type { Replicated } from "../../../raft/replicate/replicate.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
+import { simulatedTests } from "../../support/simulate.ts";
 
 const state = () => ({ count: 0, pages: [] as string[] });
 type Site = ReturnType<typeof state>;
@@ -14,13 +14,12 @@ const commands = {
 type App = Replicated<Site, typeof commands>;
 type Cluster = AppCluster<Site, typeof commands>;
 
-function test(name: string, body: (cluster: Cluster, node: App) => Promise<void>): void {
-  Deno.test(`connect: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1 });
-    const cluster = new AppCluster(simulation, { size: 1, state, commands });
-    await simulation.run(async () => body(cluster, await cluster.start("n1")));
-  });
-}
+const test = simulatedTests({
+  topic: "connect",
+  start: (simulation): Cluster => new AppCluster(simulation, { size: 1, state, commands }),
+  around: async (cluster, body: (cluster: Cluster, node: App) => Promise<unknown>) =>
+    body(cluster, await cluster.start("n1")),
+});
 
 test(
   "a plain state of 30 MB loads, because each read resumes the transfer where the previous read timed out",

@@ -4,8 +4,9 @@ import { minWireVersion } from "../../../raft/core/version.ts";
 import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
 import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
 import { PlainState } from "../../../raft/replicate/state/state.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../raft/testing/mod.ts";
 import { importOldestPeer } from "../../support/oldest_peer.ts";
+import { simulate } from "../../support/simulate.ts";
 import { slow } from "../../support/slow.ts";
 import { AppCluster } from "./app_cluster.ts";
 
@@ -27,19 +28,19 @@ async function afterDeletion(
   test: (shops: Shops, events: readonly string[]) => Promise<void>,
 ): Promise<void> {
   const release = await importOldestPeer();
-  using simulation = new Simulation({ seed: 1 });
   const events: string[] = [];
-  const shops = new AppCluster(simulation, {
-    ...{ state, commands, size, timing, timeoutMs: 60_000, upgradeAfterMs: Infinity },
-    onEvent: ({ event }) => void events.push(event),
-  });
-  await simulation.run(async () => {
+  const start = (simulation: Simulation) =>
+    new AppCluster(simulation, {
+      ...{ state, commands, size, timing, timeoutMs: 60_000, upgradeAfterMs: Infinity },
+      onEvent: ({ event }) => void events.push(event),
+    });
+  await simulate({ start, limitMs: 600_000 }, async (shops) => {
     await shops.startAll({ release, version });
     await shops.server("n1").call.drop("coupon");
     await shops.stopAll();
     events.length = 0;
     await test(shops, events);
-  }, { timeoutMs: 600_000 });
+  });
 }
 
 function fieldsOn(shops: Shops, id: string): Promise<string[]> {

@@ -8,8 +8,8 @@ import { defaultTiming } from "../../../raft/node/contracts/timing.ts";
 import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
 import { Quota, StateLimits } from "../../../raft/replicate/quota.ts";
 import type { Growth } from "../../../raft/replicate/state/size.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
 import { renderStatus } from "../../../shell/common/render.ts";
+import { simulatedTests } from "../../support/simulate.ts";
 import { slow } from "../../support/slow.ts";
 import { AppCluster } from "./app_cluster.ts";
 
@@ -37,22 +37,22 @@ const commands = {
 };
 type Cluster = AppCluster<State, typeof commands>;
 
-function test(name: string, size: number, body: (cluster: Cluster, warnings: string[]) => Promise<void>): void {
-  slow.test(`quota: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1 });
-    await simulation.run(async () => {
-      const warnings: string[] = [];
-      const cluster: Cluster = new AppCluster(simulation, {
-        state,
-        commands,
-        size,
-        onEvent: ({ event, message }) => void (/^state(NearlyFull|Differs)/.test(event) && warnings.push(message)),
-      });
-      await cluster.startAll({ quotaBytes: mebibyte });
-      await body(cluster, warnings);
-    }, { timeoutMs: 600_000 });
-  });
-}
+const test = slow(simulatedTests({
+  topic: "quota",
+  limitMs: 600_000,
+  async start(simulation, { size = 3 }) {
+    const warnings: string[] = [];
+    const cluster: Cluster = new AppCluster(simulation, {
+      state,
+      commands,
+      size,
+      onEvent: ({ event, message }) => void (/^state(NearlyFull|Differs)/.test(event) && warnings.push(message)),
+    });
+    await cluster.startAll({ quotaBytes: mebibyte });
+    return { cluster, warnings };
+  },
+  around: ({ cluster, warnings }, body) => body(cluster, warnings),
+}));
 
 async function assertFull(call: () => Promise<unknown>): Promise<void> {
   assertEquals((await assertRejects(call, StateError)).code, "stateFull");
@@ -69,29 +69,32 @@ async function restart(cluster: Cluster, program: object, id = "n1") {
   return await cluster.start(id, { program: { quotaBytes: mebibyte, ...program } });
 }
 
-test("a full state warns first, refuses only growth, and forgets the refusal", 3, async (cluster, warnings) => {
-  const { call, read } = cluster.client();
-  for (let count = 0; count < 8; count++) await call.add();
-  await assertFull(() => call.copy());
-  const isShown = (): boolean => {
-    const status = kvStatusOf(cluster.server(cluster.leader()!).status());
-    const noColors = new Proxy({}, { get: () => String }) as never;
-    return renderStatus([{ ...status, kind: "up", address: "n1:7001" }], noColors).includes("of its quota");
-  };
-  assertEquals([warnings, isShown()], [[], false]);
-  await fill(() => call.add());
-  assert(isShown());
-  assertMatch(warnings.join(), /^The state uses 0.9 MiB of its quota of 1.0 MiB[^T]*$/);
-  const keyed = () => call.add(undefined, { idempotencyKey: "once" });
-  await assertFull(keyed);
-  // These share a log entry, in which a write may refer to the object of the previous one.
-  await Promise.all([call.tick(), assertFull(() => call.push(["€".repeat(30_000)])), call.push([1])]);
-  await call.remove(1);
-  await keyed();
-  assertEquals(await read(({ last, list, map }) => [last, list, map.size]), [12, [1], 10]);
-});
+test(
+  "a full state warns first, refuses only growth, and forgets the refusal",
+  async (cluster, warnings) => {
+    const { call, read } = cluster.client();
+    for (let count = 0; count < 8; count++) await call.add();
+    await assertFull(() => call.copy());
+    const isShown = (): boolean => {
+      const status = kvStatusOf(cluster.server(cluster.leader()!).status());
+      const noColors = new Proxy({}, { get: () => String }) as never;
+      return renderStatus([{ ...status, kind: "up", address: "n1:7001" }], noColors).includes("of its quota");
+    };
+    assertEquals([warnings, isShown()], [[], false]);
+    await fill(() => call.add());
+    assert(isShown());
+    assertMatch(warnings.join(), /^The state uses 0.9 MiB of its quota of 1.0 MiB[^T]*$/);
+    const keyed = () => call.add(undefined, { idempotencyKey: "once" });
+    await assertFull(keyed);
+    // These share a log entry, in which a write may refer to the object of the previous one.
+    await Promise.all([call.tick(), assertFull(() => call.push(["€".repeat(30_000)])), call.push([1])]);
+    await call.remove(1);
+    await keyed();
+    assertEquals(await read(({ last, list, map }) => [last, list, map.size]), [12, [1], 10]);
+  },
+);
 
-test("a state above its quota opens, migrates and shrinks", 1, async (cluster) => {
+test("a state above its quota opens, migrates and shrinks", { size: 1 }, async (cluster) => {
   const { call } = cluster.client();
   await fill(() => call.add());
   await restart(cluster, { quotaBytes: 2 * mebibyte });
@@ -105,7 +108,7 @@ test("a state above its quota opens, migrates and shrinks", 1, async (cluster) =
   await call.add();
 });
 
-test("jobs and idempotency keys use a reserve, and no more", 1, async (cluster) => {
+test("jobs and idempotency keys use a reserve, and no more", { size: 1 }, async (cluster) => {
   const { call } = cluster.client();
   await fill(() => call.add(10_000));
   await call.hoard(15_000);
@@ -120,7 +123,7 @@ test("jobs and idempotency keys use a reserve, and no more", 1, async (cluster) 
   await call.answer(undefined, { idempotencyKey: "answer 0" });
 });
 
-test("a timer, recurring work and an effect wait for free space, and block nothing", 1, async (cluster) => {
+test("a timer, recurring work and an effect wait for free space, and block nothing", { size: 1 }, async (cluster) => {
   const { call, read } = cluster.client();
   await restart(cluster, { effects: { store: () => call.add() }, every: { add: 60_000 } });
   await fill(() => call.add());
@@ -135,7 +138,7 @@ test("a timer, recurring work and an effect wait for free space, and block nothi
   assertEquals([timers, effects, failedJobs, retrying], [1, 0, 0, 0]);
 });
 
-test("a timer that only schedules its next run goes on above the reserve", 1, async (cluster) => {
+test("a timer that only schedules its next run goes on above the reserve", { size: 1 }, async (cluster) => {
   const { call, read } = cluster.client();
   await restart(cluster, { quotaBytes: 2 * mebibyte });
   await fill(() => call.add());
@@ -148,7 +151,7 @@ test("a timer that only schedules its next run goes on above the reserve", 1, as
 
 const withArchive = { state: () => ({ ...state(), archive: new ReplicatedMap() }) };
 
-test("a new field that does not fit keeps the first node unready, until it fits", 3, async (cluster) => {
+test("a new field that does not fit keeps the first node unready, until it fits", async (cluster) => {
   const { call } = cluster.client();
   await call.push(Array(9_997).fill(1));
   const node = await restart(cluster, withArchive);
@@ -158,7 +161,7 @@ test("a new field that does not fit keeps the first node unready, until it fits"
 });
 
 for (const advice of ["previous program", "add a migration"]) {
-  test(`a single node whose new field does not fit advises: ${advice}`, 1, async (cluster) => {
+  test(`a single node whose new field does not fit advises: ${advice}`, { size: 1 }, async (cluster) => {
     const { call, read } = cluster.client();
     await call.push(Array(9_997).fill(1));
     await restart(cluster, withArchive);
@@ -176,7 +179,7 @@ for (const advice of ["previous program", "add a migration"]) {
   });
 }
 
-test("a member that installs a snapshot never shows its discarded state", 3, async (cluster) => {
+test("a member that installs a snapshot never shows its discarded state", async (cluster) => {
   for (const id of cluster.ids) await restart(cluster, { maxRaftState: 50_000 }, id);
   const { call } = cluster.client();
   await call.add();

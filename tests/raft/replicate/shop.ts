@@ -1,7 +1,7 @@
 /** A replicated shop in a simulated cluster, for the tests of `connect()`. */
 import { ReplicatedMap } from "../../../raft/replicate/state/replicated_map.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
+import { simulate, started } from "../../support/simulate.ts";
 
 type Shop = { accounts: Record<string, number>; orders: ReplicatedMap<number, string> };
 export const state = (): Shop => ({ accounts: { ann: 10, bob: 0 }, orders: new ReplicatedMap() });
@@ -20,12 +20,9 @@ export const commands = {
 };
 export type ShopCluster = AppCluster<Shop, typeof commands>;
 
-export async function withShop(seed: number, test: (shop: ShopCluster) => Promise<void>): Promise<void> {
-  using simulation = new Simulation({ seed });
-  await simulation.run(async () => {
-    const shop = new AppCluster(simulation, { state, commands, upgradeAfterMs: 0 });
-    await shop.startAll();
-    await test(shop);
+export function withShop(seed: number, test: (shop: ShopCluster) => Promise<void>): Promise<void> {
+  return simulate({ seed, start: started(AppCluster), state, commands, upgradeAfterMs: 0 }, async (shop) => {
+    await test(shop as ShopCluster);
     await shop.stopAll();
   });
 }

@@ -3,8 +3,9 @@ import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import type { NodeEvent } from "../../../raft/common/monitoring/events.ts";
 import type { ReplicatedContext } from "../../../raft/replicate/program/program.ts";
 import { StateError } from "../../../raft/replicate/state/copy.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
+import { simulatedTests } from "../../support/simulate.ts";
 
 interface State {
   count: number;
@@ -73,22 +74,19 @@ class SlowCommandFixture {
   }
 }
 
-function test(
-  name: string,
-  body: (world: SlowCommandFixture, seed: number) => Promise<void>,
-  { size = 3, seeds = 1 } = {},
-): void {
-  Deno.test(`slow commands: ${name}`, async () => {
-    for (let seed = 1; seed <= seeds; seed++) {
-      using simulation = new Simulation({ seed });
-      await simulation.run(() => body(new SlowCommandFixture(simulation, size), seed));
-    }
-  });
-}
+const upTo = (last: number): number[] => Array.from({ length: last }, (_, at) => at + 1);
+
+const test = simulatedTests({
+  topic: "slow commands",
+  start: (simulation, { size = 3 }) => new SlowCommandFixture(simulation, size),
+  around: (world, body, { seed }) => body(world, seed),
+});
 
 const durationsMs = [1500, 700, 5000, 2500];
 
-test("a call runs at most twice, and its error gives the command and the duration", async (world, seed) => {
+test("a call runs at most twice, and its error gives the command and the duration", {
+  seeds: upTo(12),
+}, async (world, seed) => {
   const ms = durationsMs[seed % durationsMs.length];
   await world.startAll();
   await using client = world.cluster.client("client", { timeoutMs: 60_000 });
@@ -104,22 +102,26 @@ test("a call runs at most twice, and its error gives the command and the duratio
   }
   assert(world.runs.length <= 2, `seed ${seed}: ${world.runs}`);
   assertMatch(world.messages("commandSlow")[0] ?? "", new RegExp(`^slow blocked the leader for about ${ms} ms`));
-}, { seeds: 12 });
+});
 
-test("a call that was slow only because its machine paused succeeds", async (world) => {
+test("a call that was slow only because its machine paused succeeds", { seeds: [1, 2, 3] }, async (world) => {
   world.slowRuns = 1;
   const [node] = await world.startAll();
   assertEquals([await node?.call.slow(1500), world.runs.length], [1, 2]);
-}, { seeds: 3 });
+});
 
-test("a scheduled command runs at most twice, and is then reported", async (world, seed) => {
-  const [node] = await world.startAll();
-  await node?.call.later(durationsMs[seed % durationsMs.length] ?? 0);
-  await world.cluster.until("the report", () => world.messages("timerFailed").length > 0, 30_000);
-  assertMatch(world.messages("timerFailed")[0] ?? "", /slow ran for \d+ ms/);
-  assertEquals(await node?.call.quick(), 1);
-  assert(world.runs.length <= 2, `seed ${seed}: ${world.runs}`);
-}, { seeds: 8 });
+test(
+  "a scheduled command runs at most twice, and is then reported",
+  { seeds: upTo(8) },
+  async (world, seed) => {
+    const [node] = await world.startAll();
+    await node?.call.later(durationsMs[seed % durationsMs.length] ?? 0);
+    await world.cluster.until("the report", () => world.messages("timerFailed").length > 0, 30_000);
+    assertMatch(world.messages("timerFailed")[0] ?? "", /slow ran for \d+ ms/);
+    assertEquals(await node?.call.quick(), 1);
+    assert(world.runs.length <= 2, `seed ${seed}: ${world.runs}`);
+  },
+);
 
 test("a recurring command is suspended after it was refused as too slow", async (world) => {
   const [node] = await world.startAll({ every: { slow: 1000 } });
@@ -140,7 +142,7 @@ test("a migration runs at most twice", async (world) => {
   assert(world.runs.length <= 2, `${world.runs}`);
 });
 
-test("one slow batch does not stop a migration", async (world) => {
+test("one slow batch does not stop a migration", { size: 1 }, async (world) => {
   await (await world.start("n1")).call.quick();
   await world.cluster.stopAll();
   const step = (state: State): string | undefined => {
@@ -149,14 +151,14 @@ test("one slow batch does not stop a migration", async (world) => {
   };
   const node = await world.start("n1", { version: 2, migrations: { 1: step, 2() {} } });
   assertEquals(await node.call.quick(), 7);
-}, { size: 1 });
+});
 
-test("a single node finishes a slow call", async (world) => {
+test("a single node finishes a slow call", { size: 1 }, async (world) => {
   const [node] = await world.startAll();
   assertEquals([await node?.call.slow(1500), await node?.call.quick(), world.runs.length], [1, 2, 1]);
-}, { size: 1 });
+});
 
-test("the leader pauses between the calls of one request", async (world) => {
+test("the leader pauses between the calls of one request", { size: 1 }, async (world) => {
   const { time } = world.simulation.process("n1");
   const readClock = time.monotonicMs.bind(time);
   let [busyMs, inTurn, longest] = [0, 0, 0];
@@ -171,4 +173,4 @@ test("the leader pauses between the calls of one request", async (world) => {
   const counts = Array.from({ length: 40 }, (_, at) => at + 1);
   assertEquals(await Promise.all(counts.map(() => node.call.quick())), counts);
   assert(longest <= 4, `${longest} commands of 15 ms ran without a pause`);
-}, { size: 1 });
+});

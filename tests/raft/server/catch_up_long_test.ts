@@ -4,8 +4,8 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { prometheusText } from "../../../raft/common/monitoring/metrics.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
-import { KvCluster } from "../../support/simulated_cluster.ts";
+import { simulate } from "../../support/simulate.ts";
+import type { KvCluster } from "../../support/simulated_cluster.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 
 interface Transfer {
@@ -20,14 +20,11 @@ interface Transfer {
 /** Runs `body` when a follower has begun to receive 1.8 MB, which take 15 s on its link. */
 async function duringTransfer(body: (transfer: Transfer) => Promise<void>): Promise<void> {
   using _chunks = setThresholds({ "snapshot.chunkBytes": 16 * 1024 });
-  using simulation = new Simulation({ seed: 1 });
   const events: string[] = [];
-  const cluster = new KvCluster(simulation, {
+  await simulate({
     maxRaftState: 300_000,
     onEvent: ({ event, message }) => void (event.startsWith("catchUp") && events.push(`${event}: ${message}`)),
-  });
-  await simulation.run(async () => {
-    await cluster.startAll();
+  }, async (cluster, simulation) => {
     const clerk = cluster.client();
     const write = async (count: number): Promise<void> => {
       for (let n = 0; n < count; n++) await clerk.put(`k${n}`, "x".repeat(60_000));

@@ -5,24 +5,19 @@ import { MembersClient, type NodeEvent } from "../../../mod.ts";
 import type { NodeContext } from "../../../raft/node/contracts/context.ts";
 import { LeaderContact } from "../../../raft/node/leadership/leader_contact.ts";
 import { defaultTiming } from "../../../raft/node/contracts/timing.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
-import { KvCluster } from "../../support/simulated_cluster.ts";
+import { simulate, simulatedTests } from "../../support/simulate.ts";
+import type { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 import { importOldestPeer } from "../../support/oldest_peer.ts";
 
-async function inCluster(
-  options: ConstructorParameters<typeof KvCluster>[1],
-  test: (cluster: KvCluster) => Promise<void>,
-): Promise<void> {
-  using simulation = new Simulation({ seed: 1 });
-  const cluster = new KvCluster(simulation, options);
-  await simulation.run(async () => {
-    await cluster.startAll();
+const defaults = {
+  limitMs: 300_000,
+  async prepare(cluster: KvCluster) {
     await cluster.client().put("k", "");
     await untilReady(cluster);
-    await test(cluster);
-  }, { timeoutMs: 300_000 });
-}
+  },
+};
+const test = simulatedTests(defaults);
 
 function reasonOf(cluster: KvCluster, id: string): string {
   return cluster.server(id).status().notReady ?? "no field";
@@ -42,19 +37,19 @@ function syncIn(cluster: KvCluster, id: string, durationMs: number): void {
   disk.profile = { ...disk.profile, sync: { minMs: durationMs, maxMs: durationMs } };
 }
 
-slow.test("readiness: a node is not ready while its disk hangs, and the others are", () =>
-  inCluster({}, async (cluster) => {
-    const hung = cluster.leader() ?? "";
-    syncIn(cluster, hung, 8_000);
-    await cluster.client().put("k", "v");
-    syncIn(cluster, hung, 1);
-    await cluster.until("the report", () => reasonOf(cluster, hung).startsWith("the disk hangs"), 6_000);
-    assertEquals(cluster.ids.filter((id) => reasonOf(cluster, id) !== ""), [hung]);
-    await untilReady(cluster);
-  }));
+slow(test)("readiness: a node is not ready while its disk hangs, and the others are", async (cluster) => {
+  const hung = cluster.leader() ?? "";
+  syncIn(cluster, hung, 8_000);
+  await cluster.client().put("k", "v");
+  syncIn(cluster, hung, 1);
+  await cluster.until("the report", () => reasonOf(cluster, hung).startsWith("the disk hangs"), 6_000);
+  assertEquals(cluster.ids.filter((id) => reasonOf(cluster, id) !== ""), [hung]);
+  await untilReady(cluster);
+});
 
-slow.test("readiness: a follower that falls behind is not ready, although each of its writes finishes", () =>
-  inCluster({}, async (cluster) => {
+slow(test)(
+  "readiness: a follower that falls behind is not ready, although each of its writes finishes",
+  async (cluster) => {
     const [slow = ""] = followersOf(cluster);
     const clerk = cluster.client();
     // An entry waits for the write in flight, and then for its own.
@@ -66,7 +61,8 @@ slow.test("readiness: a follower that falls behind is not ready, although each o
     }, 20_000);
     syncIn(cluster, slow, 1);
     await untilReady(cluster);
-  }));
+  },
+);
 
 Deno.test("readiness: the lag of late batches is that of their oldest entry, and does not flap", () => {
   const log = { commitIndex: 0, lastApplied: 0 };
@@ -105,20 +101,19 @@ Deno.test("readiness: a constant lag is reported all the time, and ends when the
   assertEquals(contact.lagMs, 0);
 });
 
-slow.test("readiness: a leader that cannot commit is not ready", () =>
-  inCluster({}, async (cluster) => {
-    const [leader, followers] = [cluster.leader() ?? "", followersOf(cluster)];
-    for (const id of followers) syncIn(cluster, id, 8_000);
-    const put = cluster.client().put("k", "v", { timeoutMs: 60_000 });
-    await cluster.until("the report", () => reasonOf(cluster, leader).startsWith("writes take at least"), 7_000);
-    for (const id of followers) syncIn(cluster, id, 1);
-    await put;
-    await untilReady(cluster);
-  }));
+slow(test)("readiness: a leader that cannot commit is not ready", async (cluster) => {
+  const [leader, followers] = [cluster.leader() ?? "", followersOf(cluster)];
+  for (const id of followers) syncIn(cluster, id, 8_000);
+  const put = cluster.client().put("k", "v", { timeoutMs: 60_000 });
+  await cluster.until("the report", () => reasonOf(cluster, leader).startsWith("writes take at least"), 7_000);
+  for (const id of followers) syncIn(cluster, id, 1);
+  await put;
+  await untilReady(cluster);
+});
 
 slow.test("readiness: a store above its quota is ready but degraded, and its warning ends with that", async () => {
   const release = await importOldestPeer();
-  await inCluster({ size: 1, quotaBytes: 2 ** 20 }, async (cluster) => {
+  await simulate({ ...defaults, size: 1, quotaBytes: 2 ** 20 }, async (cluster) => {
     await cluster.stop("n1");
     await cluster.start("n1", { release, version: countMemorySince - 1, dataDir: "/old" });
     // The size of this value doubles when the quota begins to count memory.
@@ -135,8 +130,10 @@ slow.test("readiness: a store above its quota is ready but degraded, and its war
   });
 });
 
-Deno.test("readiness: a full store is ready, also with the idempotency keys of deletes", () =>
-  inCluster({ size: 1, quotaBytes: 2 ** 20 }, async (cluster) => {
+test(
+  "readiness: a full store is ready, also with the idempotency keys of deletes",
+  { size: 1, quotaBytes: 2 ** 20 },
+  async (cluster) => {
     const clerk = cluster.client();
     const freeBytes = (): number => 2 ** 20 - cluster.server("n1").status().storeBytes;
     await clerk.put("k", "x".repeat(freeBytes()));
@@ -144,10 +141,12 @@ Deno.test("readiness: a full store is ready, also with the idempotency keys of d
     await clerk.delete("absent", { idempotencyKey: "once" });
     assertEquals([freeBytes() < 0, reasonOf(cluster, "n1")], [true, ""]);
     assertEquals(cluster.server("n1").status().degraded, undefined);
-  }));
+  },
+);
 
-slow.test("readiness: a distant new member is ready once it votes, and the voters stay ready meanwhile", () =>
-  inCluster({}, async (cluster) => {
+slow(test)(
+  "readiness: a distant new member is ready once it votes, and the voters stay ready meanwhile",
+  async (cluster) => {
     const { simulation } = cluster;
     const [replaced = ""] = followersOf(cluster);
     const voters = cluster.ids.filter((id) => id !== replaced);
@@ -171,10 +170,13 @@ slow.test("readiness: a distant new member is ready once it votes, and the voter
     assertEquals(wasLearner, true);
     cluster.kill(cluster.leader() ?? "");
     await cluster.client().put("k", "w", { timeoutMs: 30_000 });
-  }));
+  },
+);
 
-slow.test("log: a node with a replaced disk does not advise adding the members that exist", () =>
-  inCluster({ maxRaftState: 1_000 }, async (cluster) => {
+slow(test)(
+  "log: a node with a replaced disk does not advise adding the members that exist",
+  { maxRaftState: 1_000 },
+  async (cluster) => {
     const [replaced = ""] = followersOf(cluster);
     const clerk = cluster.client();
     for (let at = 0; at < 20; at++) await clerk.put(`k${at}`, "x".repeat(1_000));
@@ -187,23 +189,23 @@ slow.test("log: a node with a replaced disk does not advise adding the members t
     await untilReady(cluster);
     await cluster.simulation.sleep(2_000);
     assertEquals([events.includes("leaderChanged"), events.includes("peersNotMembers")], [true, false]);
-  }));
+  },
+);
 
-slow.test("readiness: a new member that answers gets no vote until its disk keeps up", () =>
-  inCluster({}, async (cluster) => {
-    const [[replaced = ""], leader] = [followersOf(cluster), cluster.leader() ?? ""];
-    const members = new MembersClient([cluster.address(leader)], cluster.platform());
-    const hasLearner = async () => (await members.list()).members.some(({ role }) => role === "learner");
-    const clerk = cluster.client("client", {}, [cluster.address(leader)]);
-    cluster.kill(replaced);
-    await cluster.start(replaced, { dataDir: "/empty" });
-    await cluster.until("a learner", hasLearner);
-    syncIn(cluster, replaced, 4_000);
-    for (let write = 0; write < 100; write++) {
-      await clerk.put("k", "v");
-      await cluster.simulation.sleep(100);
-      assertEquals(await hasLearner(), true);
-    }
-    syncIn(cluster, replaced, 1);
-    await untilReady(cluster);
-  }));
+slow(test)("readiness: a new member that answers gets no vote until its disk keeps up", async (cluster) => {
+  const [[replaced = ""], leader] = [followersOf(cluster), cluster.leader() ?? ""];
+  const members = new MembersClient([cluster.address(leader)], cluster.platform());
+  const hasLearner = async () => (await members.list()).members.some(({ role }) => role === "learner");
+  const clerk = cluster.client("client", {}, [cluster.address(leader)]);
+  cluster.kill(replaced);
+  await cluster.start(replaced, { dataDir: "/empty" });
+  await cluster.until("a learner", hasLearner);
+  syncIn(cluster, replaced, 4_000);
+  for (let write = 0; write < 100; write++) {
+    await clerk.put("k", "v");
+    await cluster.simulation.sleep(100);
+    assertEquals(await hasLearner(), true);
+  }
+  syncIn(cluster, replaced, 1);
+  await untilReady(cluster);
+});

@@ -8,6 +8,7 @@ import { controllerClusterName } from "../../../kv/shards/config.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { until } from "../../support/until.ts";
+import { SimulatedCluster } from "../../support/simulated_cluster.ts";
 
 type Kind = "store" | "controller" | "group";
 
@@ -30,46 +31,40 @@ const rollouts = [
 ] as const;
 
 /** Three nodes of each kind, one at each site. */
-class Fleet {
-  readonly #simulation: Simulation;
-  readonly #servers = new Map<string, KvServer | ShardServer>();
-
+class Fleet extends SimulatedCluster<KvServer | ShardServer, { kind: Kind }, null, unknown> {
   constructor(simulation: Simulation) {
-    this.#simulation = simulation;
+    super(simulation, {
+      start({ kind, ...node }) {
+        const options = { ...node, insecure: true, upgradeAfterMs: 0 };
+        return kind === "group"
+          ? ShardServer.start({ ...options, group: 1, controllers: addressesOf("controller") })
+          : KvServer.start({ ...options, clusterName: kind === "store" ? "balsa" : controllerClusterName });
+      },
+      connect: () => null,
+    }, { size: 0 });
   }
 
-  async start(kind: Kind, id: string, { version, dataDir }: typeof rollouts[number]): Promise<void> {
+  async startNode(kind: Kind, id: string, { version, dataDir }: typeof rollouts[number]): Promise<void> {
     const peers = Object.fromEntries(namesOf(kind).map((name) => [name, `${name}:7001`]));
-    const platform = { ...this.#simulation.process(id).start(), version };
-    const options = { id, listen: `${id}:7001`, peers, dataDir, platform, insecure: true, upgradeAfterMs: 0 };
-    const server = kind === "group"
-      ? ShardServer.start({ ...options, group: 1, controllers: addressesOf("controller") })
-      : KvServer.start({ ...options, clusterName: kind === "store" ? "balsa" : controllerClusterName });
-    this.#servers.set(id, await server);
-  }
-
-  async stop(id: string): Promise<void> {
-    await this.#servers.get(id)?.close();
-    this.#simulation.process(id).kill();
-    this.#servers.delete(id);
+    await this.start(id, { kind, listen: `${id}:7001`, peers, dataDir, version });
   }
 
   untilReady(step: string): Promise<void> {
     const reasons = (): string[] =>
       this.statuses().filter(({ notReady }) => notReady).map(({ id, notReady }) => `${id}: ${notReady}`);
-    const limits = { clock: this.#simulation.clock, timeoutMs: 60_000, details: () => reasons().join("; ") };
+    const limits = { clock: this.simulation.clock, timeoutMs: 60_000, details: () => reasons().join("; ") };
     return until(`readiness after ${step}`, () => reasons().length === 0, limits);
   }
 
   statuses(): ReturnType<KvServer["status"]>[] {
-    return [...this.#servers.values()].map((server) => server.status());
+    return [...this.servers.values()].map((server) => server.status());
   }
 }
 
 async function operate(simulation: Simulation, kinds: readonly Kind[]): Promise<void> {
   const fleet = new Fleet(simulation);
   const nodes = kinds.flatMap((kind) => namesOf(kind).map((id) => [kind, id] as const));
-  await Promise.all(nodes.map(([kind, id]) => fleet.start(kind, id, rollouts[0])));
+  await Promise.all(nodes.map(([kind, id]) => fleet.startNode(kind, id, rollouts[0])));
   await fleet.untilReady("the deployment");
 
   const { clock, network, random } = simulation.process("client1").start();
@@ -96,7 +91,7 @@ async function operate(simulation: Simulation, kinds: readonly Kind[]): Promise<
       await fleet.stop(id);
       // The other two must be a majority. This delays no later stop, which follows readiness at once.
       await (kind === "controller" ? controller.query() : probe.put("probe", id));
-      await fleet.start(kind, id, rollout);
+      await fleet.startNode(kind, id, rollout);
       await fleet.untilReady(`the ${rollout.name} of ${id}`);
     }
   }

@@ -1,22 +1,22 @@
 /** Snapshots of 100 MB on slow disks, with default options, while a client writes and holds a lock. */
 import { assert } from "@std/assert";
-import { Simulation } from "../../../raft/testing/mod.ts";
-import { KvCluster } from "../../support/simulated_cluster.ts";
+import { simulatedTests, startKvCluster } from "../../support/simulate.ts";
+import type { KvCluster } from "../../support/simulated_cluster.ts";
 import { throttleDisk } from "../../support/throttled_disk.ts";
 
 const value = new Uint8Array(1_000_000);
 const keyCount = 100;
 
-async function inCluster(size: number, test: (cluster: KvCluster) => Promise<void>): Promise<void> {
-  using simulation = new Simulation({ seed: 1, network: { framing: false, fragmentProbability: 0 } });
-  simulation.trace.mixBytes = () => {}; // Nothing compares traces, and hashing every byte is slow.
-  const cluster = new KvCluster(simulation, { size, onEvent() {} });
-  await simulation.run(async () => {
-    await cluster.startAll();
-    await cluster.client().put("key0", "");
-    await test(cluster);
-  }, { timeoutMs: 600_000 });
-}
+const test = simulatedTests({
+  network: { framing: false, fragmentProbability: 0 },
+  limitMs: 600_000,
+  onEvent() {},
+  start(simulation, options) {
+    simulation.trace.mixBytes = () => {}; // Nothing compares traces, and hashing every byte is slow.
+    return startKvCluster(simulation, options);
+  },
+  prepare: (cluster) => cluster.client().put("key0", ""),
+});
 
 async function fill(cluster: KvCluster): Promise<void> {
   const clerk = cluster.client();
@@ -36,8 +36,10 @@ async function writeUntilSnapshot(cluster: KvCluster, withinMs: number): Promise
   }
 }
 
-Deno.test("stepped sync: a snapshot on a disk of 20 MB/s costs neither a put nor a lock of 3 s", async () => {
-  await inCluster(1, async (cluster) => {
+test(
+  "stepped sync: a snapshot on a disk of 20 MB/s costs neither a put nor a lock of 3 s",
+  { size: 1 },
+  async (cluster) => {
     const { simulation } = cluster;
     await fill(cluster);
     let busyUntilMs = 0;
@@ -48,19 +50,19 @@ Deno.test("stepped sync: a snapshot on a disk of 20 MB/s costs neither a put nor
     const lock = await cluster.client("holder").lock("lock", { leaseMs: 3_000 });
     await writeUntilSnapshot(cluster, 30_000);
     assert(lock.isHeld, "the lock was lost");
-  });
+  },
+);
+
+test("stepped sync: a snapshot completes under writes although each sync takes 2 s", { size: 1 }, async (cluster) => {
+  await fill(cluster);
+  throttleDisk(cluster.simulation.process("n1").disk, () => 2_000);
+  await writeUntilSnapshot(cluster, 90_000);
 });
 
-Deno.test("stepped sync: a snapshot completes under writes although each sync takes 2 s", async () => {
-  await inCluster(1, async (cluster) => {
-    await fill(cluster);
-    throttleDisk(cluster.simulation.process("n1").disk, () => 2_000);
-    await writeUntilSnapshot(cluster, 90_000);
-  });
-});
-
-Deno.test("stepped sync: a follower receives a snapshot although each of its syncs takes 2 s", async () => {
-  await inCluster(3, async (cluster) => {
+test(
+  "stepped sync: a follower receives a snapshot although each of its syncs takes 2 s",
+  { size: 3 },
+  async (cluster) => {
     await cluster.stop("n3");
     await fill(cluster);
     await writeUntilSnapshot(cluster, 30_000);
@@ -68,5 +70,5 @@ Deno.test("stepped sync: a follower receives a snapshot although each of its syn
     const follower = await cluster.start("n3");
     throttleDisk(cluster.simulation.process("n3").disk, () => 2_000);
     await cluster.until("n3 has caught up", () => follower.status().commitIndex >= commitIndex, 45_000);
-  });
-});
+  },
+);

@@ -1,6 +1,5 @@
 /** The relaying node: whom it relays, what it passes on, and what that costs it. */
 import { assert, assertEquals, assertLess, assertMatch, assertRejects } from "@std/assert";
-import { type KvServerOptions } from "../../../kv/mod.ts";
 import { MembersClient } from "../../../mod.ts";
 import type { Network, Socket } from "../../../raft/common/ports/network.ts";
 import { NodeClient } from "../../../raft/members/shared/protocol.ts";
@@ -10,23 +9,20 @@ import { wireLimits } from "../../../raft/wire/limits.ts";
 import { callerOf, encodeRelayedReply, leaderTarget, relayedHello, relayedTo } from "../../../raft/wire/relay_hello.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { cut, reachingOnly, relayedBy, tunnelled } from "../../support/relays.ts";
+import { simulate, simulatedTests } from "../../support/simulate.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 
-async function inCluster(
-  options: Partial<KvServerOptions>,
-  test: (world: ReturnType<typeof worldOf>) => Promise<void>,
-) {
-  using simulation = new Simulation({ seed: 1 });
-  await simulation.run(async () => {
-    const cluster = new KvCluster(simulation, options);
-    await cluster.startAll();
+const defaults = {
+  limitMs: 600_000,
+  async around(cluster: KvCluster, body: (world: ReturnType<typeof worldOf>) => Promise<unknown>) {
     await using setup = cluster.client("setup");
     await setup.put("ready", "");
     await setup.close();
-    await test(worldOf(cluster));
-  }, { timeoutMs: 600_000 });
-}
+    await body(worldOf(cluster));
+  },
+};
+const test = simulatedTests(defaults);
 
 function worldOf(cluster: KvCluster) {
   const leader = cluster.leader()!;
@@ -39,70 +35,67 @@ function worldOf(cluster: KvCluster) {
   return { cluster, simulation: cluster.simulation, leader, follower, other, address, network, clock, connect, clerk };
 }
 
-Deno.test("relay: a follower connects a client to its leader, and a node without one serves the client itself", () =>
-  inCluster({}, async ({ cluster, simulation, leader, follower, other, connect }) => {
-    const reached = async (name: string) => {
-      const { server } = await connect(cluster.address(name));
-      return [server.nodeId.split("#")[0], relayedTo(server)];
-    };
-    assertEquals(await reached(follower), [leader, cluster.address(leader)]);
-    assertEquals(await reached(leader), [leader, null]);
-    // The follower has not noticed yet, and its dial fails.
-    cut(simulation, follower, [leader, other], "drop");
-    assertEquals(await reached(follower), [follower, null]);
-    assertEquals(await reached(follower), [follower, null]);
-    await cluster.until("the relay to end", () => relayedBy(cluster.server(follower)) === 0, 5_000);
-  }));
+test("relay: a follower connects a client to its leader, and a node without one serves the client itself", async ({ cluster, simulation, leader, follower, other, connect }) => {
+  const reached = async (name: string) => {
+    const { server } = await connect(cluster.address(name));
+    return [server.nodeId.split("#")[0], relayedTo(server)];
+  };
+  assertEquals(await reached(follower), [leader, cluster.address(leader)]);
+  assertEquals(await reached(leader), [leader, null]);
+  // The follower has not noticed yet, and its dial fails.
+  cut(simulation, follower, [leader, other], "drop");
+  assertEquals(await reached(follower), [follower, null]);
+  assertEquals(await reached(follower), [follower, null]);
+  await cluster.until("the relay to end", () => relayedBy(cluster.server(follower)) === 0, 5_000);
+});
 
-Deno.test("relay: a connection ends when another node leads, or when the relaying node is removed", () =>
-  inCluster({}, async ({ cluster, leader, follower, other, connect }) => {
-    const members = new MembersClient(cluster.addresses, cluster.platform());
-    const first = await connect();
-    await members.lead(other);
-    await cluster.until(`the relay to ${leader} to end`, () => !first.isOpen, 500);
-    const second = await connect();
-    assertEquals(relayedTo(second.server), cluster.address(other));
-    await members.remove(follower);
-    await cluster.until("the removed node's relay to end", () => !second.isOpen, 5_000);
-  }));
+test("relay: a connection ends when another node leads, or when the relaying node is removed", async ({ cluster, leader, follower, other, connect }) => {
+  const members = new MembersClient(cluster.addresses, cluster.platform());
+  const first = await connect();
+  await members.lead(other);
+  await cluster.until(`the relay to ${leader} to end`, () => !first.isOpen, 500);
+  const second = await connect();
+  assertEquals(relayedTo(second.server), cluster.address(other));
+  await members.remove(follower);
+  await cluster.until("the removed node's relay to end", () => !second.isOpen, 5_000);
+});
 
-Deno.test("relay: the status of an upgrade tells a member that is out of reach from one that is down", () =>
-  inCluster({}, async ({ cluster, simulation, leader, other, address, network, clock }) => {
-    // The tunnel to the follower begins at the other member's address.
-    const entry = cluster.address(other);
-    const members = new MembersClient([entry], { network: tunnelled(network, { [entry]: address }), clock });
-    const reported = async () => (await members.upgradeStatus()).members.find(({ name }) => name === other);
-    assertEquals(await reported(), { name: other, address: entry, version: null, isOutOfReach: true });
-    cut(simulation, other, [leader], "drop");
-    await simulation.sleep(2_000);
-    assertEquals(await reported(), { name: other, address: entry, version: null });
-  }));
+test("relay: the status of an upgrade tells a member that is out of reach from one that is down", async ({ cluster, simulation, leader, other, address, network, clock }) => {
+  // The tunnel to the follower begins at the other member's address.
+  const entry = cluster.address(other);
+  const members = new MembersClient([entry], { network: tunnelled(network, { [entry]: address }), clock });
+  const reported = async () => (await members.upgradeStatus()).members.find(({ name }) => name === other);
+  assertEquals(await reported(), { name: other, address: entry, version: null, isOutOfReach: true });
+  cut(simulation, other, [leader], "drop");
+  await simulation.sleep(2_000);
+  assertEquals(await reported(), { name: other, address: entry, version: null });
+});
 
-slow.test("relay: an idle connection stays open", () =>
-  inCluster({ timing: { tickMs: 1_000 } }, async ({ simulation, connect }) => {
-    const client = await connect();
-    await simulation.sleep(3 * wireLimits.keepaliveMs);
-    assert(client.isOpen);
-  }));
+slow(test)("relay: an idle connection stays open", { timing: { tickMs: 1_000 } }, async ({ simulation, connect }) => {
+  const client = await connect();
+  await simulation.sleep(3 * wireLimits.keepaliveMs);
+  assert(client.isOpen);
+});
 
-Deno.test("relay: of the requests about members, only an operator's pass", () =>
-  inCluster({}, async ({ cluster, leader, address, network, clock }) => {
-    const dial = async (at: string, hello: object) => {
-      const options = { network, clock, timeoutMs: 1_000 };
-      return await NodeClient.dial(at, { ...options, hello: { ...anonymousHello, role: "member", ...hello } });
-    };
-    for (const request of [{ kind: "report" }, { kind: "entries", term: 1, first: 1, last: 1 }] as const) {
-      const relayed = await dial(address, { targetNodeId: leaderTarget }) as NodeClient;
-      assertEquals((await relayed.about()).leader, relayed.hello.nodeId);
-      await assertRejects(() => relayed.request(request), Error, "closed");
-      // The leader does not rely on that.
-      const marked = await dial(cluster.address(leader), { address: "relayed for 10.0.0.7:1" }) as NodeClient;
-      assertEquals((await marked.request(request)).kind, "refused");
-    }
-  }));
+test("relay: of the requests about members, only an operator's pass", async ({ cluster, leader, address, network, clock }) => {
+  const dial = async (at: string, hello: object) => {
+    const options = { network, clock, timeoutMs: 1_000 };
+    return await NodeClient.dial(at, { ...options, hello: { ...anonymousHello, role: "member", ...hello } });
+  };
+  for (const request of [{ kind: "report" }, { kind: "entries", term: 1, first: 1, last: 1 }] as const) {
+    const relayed = await dial(address, { targetNodeId: leaderTarget }) as NodeClient;
+    assertEquals((await relayed.about()).leader, relayed.hello.nodeId);
+    await assertRejects(() => relayed.request(request), Error, "closed");
+    // The leader does not rely on that.
+    const marked = await dial(cluster.address(leader), { address: "relayed for 10.0.0.7:1" }) as NodeClient;
+    assertEquals((await marked.request(request)).kind, "refused");
+  }
+});
 
-slow.test("relay: a connection takes two slots, and is closed as idle only if it is not in use", () =>
-  inCluster({ maxConnections: 4 }, async ({ cluster, simulation, follower, address, connect }) => {
+slow(test)(
+  "relay: a connection takes two slots, and is closed as idle only if it is not in use",
+  { maxConnections: 4 },
+  async ({ cluster, simulation, follower, address, connect }) => {
     const relayed = [await connect(), await connect()];
     assertEquals(relayedBy(cluster.server(follower)), 2);
     await assertRejects(() => connect(address, false), Error, "all are in use");
@@ -115,20 +108,27 @@ slow.test("relay: a connection takes two slots, and is closed as idle only if it
     const third = await connect();
     await cluster.until("the direct connection to close", () => !direct.isOpen);
     assertEquals([relayed[0].isOpen, relayedTo(third.server) !== null], [true, true]);
-  }));
+  },
+);
 
-Deno.test("relay: without a second slot, the node serves the client itself", () =>
-  inCluster({ maxConnections: 3 }, async ({ cluster, follower, connect }) => {
+test(
+  "relay: without a second slot, the node serves the client itself",
+  { maxConnections: 3 },
+  async ({ cluster, follower, connect }) => {
     await connect();
     assertEquals(relayedTo((await connect()).server), null);
     assertEquals(relayedBy(cluster.server(follower)), 1);
-  }));
+  },
+);
 
-slow.test("relay: a call's error says that the relay is at its connection limit", () =>
-  inCluster({ maxConnections: 1 }, async ({ address, clerk }) => {
+slow(test)(
+  "relay: a call's error says that the relay is at its connection limit",
+  { maxConnections: 1 },
+  async ({ address, clerk }) => {
     const put = () => clerk().put("k", "v", { timeoutMs: 5_000 });
     await assertRejects(put, Error, `${address} cannot relay: it is at its connection limit`);
-  }));
+  },
+);
 
 slow.test("relay: a call's error says that its token needs TLS between the nodes", async () => {
   using simulation = new Simulation({ seed: 1 });
@@ -146,8 +146,9 @@ slow.test("relay: a call's error says that its token needs TLS between the nodes
   }, { timeoutMs: 60_000 });
 });
 
-slow.test("relay: replies that a client does not read wait at the leader", () =>
-  inCluster({}, async ({ cluster, simulation, follower, network, clerk }) => {
+slow(test)(
+  "relay: replies that a client does not read wait at the leader",
+  async ({ cluster, simulation, follower, network, clerk }) => {
     let socket: Socket | undefined;
     const connect: Network["connect"] = async (...all) => socket = await network.connect(...all);
     const client = clerk({ listen: network.listen, connect });
@@ -165,20 +166,20 @@ slow.test("relay: replies that a client does not read wait at the leader", () =>
     socket?.setPaused(false);
     assertEquals(new Set(await Promise.all(reads)), new Set([value]));
     assertEquals(relayedBy(cluster.server(follower)), 1);
-  }));
+  },
+);
 
-slow.test("relay: a value that exceeds the relay's buffers passes in both directions", () =>
-  inCluster({}, async ({ clerk }) => {
-    const client = clerk();
-    const value = "v".repeat(1_000_000);
-    await client.put("k", value);
-    assert(await client.get("k") === value);
-  }));
+slow(test)("relay: a value that exceeds the relay's buffers passes in both directions", async ({ clerk }) => {
+  const client = clerk();
+  const value = "v".repeat(1_000_000);
+  await client.put("k", value);
+  assert(await client.get("k") === value);
+});
 
 Deno.test("relay: the audit log names the client and the relaying node", () => {
   const lines: string[] = [];
   const onEvent = ({ event, message }: { event: string; message: string }) => event === "audit" && lines.push(message);
-  return inCluster({ onEvent }, async ({ follower, clerk }) => {
+  return simulate({ ...defaults, onEvent }, async ({ follower, clerk }) => {
     await clerk().deletePrefix("users/");
     assertMatch(lines.join(), new RegExp(`^no token from client\\S* \\(relayed by ${follower}\\S*\\) at index`));
   });

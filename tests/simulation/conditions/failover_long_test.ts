@@ -6,23 +6,20 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Clerk } from "../../../kv/mod.ts";
 import { executeRequest } from "../../../raft/rsm/service/protocol.ts";
-import { type BlockMode, Simulation } from "../../../raft/testing/mod.ts";
+import type { BlockMode, Simulation } from "../../../raft/testing/mod.ts";
 import { RpcClient, type RpcOutcome } from "../../../raft/wire/rpc_client.ts";
+import { simulate } from "../../support/simulate.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 
 /** Runs `body` on three servers that have followed one leader for several election timeouts. */
-async function withCluster<Result>(
-  seed: number,
-  body: (cluster: KvCluster, leader: string) => Promise<Result>,
-): Promise<Result> {
-  using simulation = new Simulation({ seed });
-  return await simulation.run(async () => {
-    const cluster = new KvCluster(simulation);
+const defaults = {
+  start: (simulation: Simulation) => new KvCluster(simulation),
+  async around(cluster: KvCluster, body, simulation: Simulation) {
     for (const id of cluster.ids) await cluster.start(id);
     await simulation.sleep(2_000);
     return await body(cluster, cluster.leader() ?? "");
-  });
-}
+  },
+};
 
 /** Returns a Clerk whose list of servers starts with `first`. */
 function clerkOf(cluster: KvCluster, first: string): Clerk {
@@ -33,7 +30,7 @@ function clerkOf(cluster: KvCluster, first: string): Clerk {
 
 Deno.test("when the leader's process is killed, writes resume within a quarter of an election timeout", async () => {
   for (let seed = 1; seed <= 20; seed++) {
-    await withCluster(seed, async (cluster, leader) => {
+    await simulate({ ...defaults, seed }, async (cluster, leader) => {
       const { simulation } = cluster;
       const clerk = clerkOf(cluster, leader);
       await clerk.put("color", "red");
@@ -49,7 +46,7 @@ Deno.test("when the leader's process is killed, writes resume within a quarter o
 
 Deno.test("when the leader goes silent, writes resume as soon as a new leader is elected", async () => {
   for (let seed = 1; seed <= 20; seed++) {
-    await withCluster(seed, async (cluster, leader) => {
+    await simulate({ ...defaults, seed }, async (cluster, leader) => {
       const { simulation } = cluster;
       const clerk = clerkOf(cluster, leader);
       await clerk.put("color", "red");
@@ -70,7 +67,7 @@ Deno.test("when the leader goes silent, writes resume as soon as a new leader is
 
 Deno.test("a write that reaches a follower during an election is answered once a leader is elected", async () => {
   for (let seed = 1; seed <= 10; seed++) {
-    await withCluster(seed, async (cluster, leader) => {
+    await simulate({ ...defaults, seed }, async (cluster, leader) => {
       const { simulation } = cluster;
       const follower = cluster.ids.find((id) => id !== leader) ?? "";
       const { network, clock } = simulation.process("client").start();
@@ -90,7 +87,7 @@ Deno.test("a write that reaches a follower during an election is answered once a
 
 /** Thirteen times, cuts one or all of the leader's links for 50 ms. Returns the number of elections that took place. */
 async function electionsIn13Flaps(mode: BlockMode, areAllCut: boolean): Promise<number> {
-  return await withCluster(1, async (cluster) => {
+  return await simulate(defaults, async (cluster) => {
     const { simulation } = cluster;
     const { network } = simulation;
     const before = cluster.term;

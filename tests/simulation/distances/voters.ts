@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { KvServer } from "../../../kv/mod.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../checks/violation.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
 
 /** Resolution of the measured times, in milliseconds. */
 const pollMs = 5;
@@ -26,22 +26,23 @@ export class Voters {
   readonly names: readonly string[];
   readonly peers: Readonly<Record<string, string>>;
   readonly #simulation: Simulation;
-  readonly #servers = new Map<string, KvServer>();
+  readonly #cluster: KvCluster;
 
   constructor(simulation: Simulation, count: number) {
     this.#simulation = simulation;
-    this.names = Array.from({ length: count }, (_, index) => `n${index + 1}`);
-    this.peers = Object.fromEntries(this.names.map((name, index) => [name, `127.0.0.1:${7001 + index}`]));
+    this.#cluster = new KvCluster(simulation, { size: count, dataDir: "data" });
+    this.names = this.#cluster.ids;
+    this.peers = this.#cluster.peers;
   }
 
   /** The running node that is leader, or "" if there is no leader. */
   get leader(): string {
-    return [...this.#servers].find(([, { service }]) => service.node.status().role === "leader")?.[0] ?? "";
+    return [...this.#cluster.servers].find(([, { service }]) => service.node.status().role === "leader")?.[0] ?? "";
   }
 
   /** The highest term of a running node. */
   get term(): number {
-    return Math.max(...[...this.#servers.values()].map(({ service }) => service.node.status().currentTerm));
+    return this.#cluster.term;
   }
 
   /** Sets the one-way delay between two nodes, in both directions. `jitter` is a fraction of the delay. */
@@ -53,15 +54,9 @@ export class Voters {
 
   /** Starts the nodes that are down, and waits until all nodes follow one leader and have committed its whole log. */
   async startAll(): Promise<void> {
-    const { peers } = this;
-    await Promise.all(
-      this.names.filter((id) => !this.#servers.has(id)).map(async (id) => {
-        const platform = this.#simulation.process(id).start();
-        this.#servers.set(id, await KvServer.start({ id, listen: peers[id] ?? "", peers, dataDir: "data", platform }));
-      }),
-    );
+    await Promise.all(this.names.filter((id) => !this.#cluster.servers.has(id)).map((id) => this.#cluster.start(id)));
     await this.#until("all nodes to follow one leader", 10 * pollMs, () => {
-      const statuses = [...this.#servers.values()].map(({ service }) => service.node.status());
+      const statuses = [...this.#cluster.servers.values()].map(({ service }) => service.node.status());
       const leader = statuses.find(({ role }) => role === "leader");
       return statuses.every((one) => one.leader === leader?.id && one.commitIndex === leader.last.index);
     });
@@ -71,8 +66,7 @@ export class Voters {
   async failOver(): Promise<Election> {
     const { leader, term } = this;
     const lostMs = this.#simulation.nowMs;
-    this.#simulation.process(leader).kill({ kind: "power" });
-    this.#servers.delete(leader);
+    this.#cluster.kill(leader, "power");
     await this.#until(`a successor of ${leader}, which led term ${term}`, pollMs, () => this.leader !== "");
     return { terms: this.term - term, tookMs: this.#simulation.nowMs - lostMs };
   }

@@ -10,7 +10,8 @@ import { Simulation } from "../../../../raft/testing/mod.ts";
 import { numberOf } from "../../../kv/shards/in_world.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { ShardedWorld } from "../../../support/sharded_world.ts";
-import { KvCluster } from "../../../support/simulated_cluster.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
+import type { KvCluster } from "../../../support/simulated_cluster.ts";
 import { slow } from "../../../support/slow.ts";
 import { AppCluster } from "../../replicate/app_cluster.ts";
 
@@ -20,17 +21,12 @@ const workFor = (ms: number): void => countWork(ms / cost.unitMs);
 const numbers = Array.from({ length: 200 }, (_, at) => at);
 const methods = ["readIndex", "readLease", "readStale"] as const;
 
-function test(name: string, body: (cluster: KvCluster, leader: RaftNode) => Promise<void>): void {
-  Deno.test(`read slice: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1, cost });
-    await simulation.run(async () => {
-      const cluster = new KvCluster(simulation);
-      await cluster.startAll();
-      await cluster.client().put("started", "");
-      await body(cluster, cluster.server(cluster.leader()!).service.node);
-    });
-  });
-}
+const test = simulatedTests({
+  topic: "read slice",
+  cost,
+  prepare: (cluster) => cluster.client().put("started", ""),
+  around: (cluster, body) => body(cluster, cluster.server(cluster.leader()!).service.node),
+});
 
 /** Calls `act` in a turn of the leader's process, where work takes time. */
 function onLeader<Result>(cluster: KvCluster, act: () => Result | Promise<Result>): Promise<Result> {

@@ -16,7 +16,8 @@ import { recoverDataDirectory } from "../../../../raft/rsm/admin/disk.ts";
 import { fetchView } from "../../../../raft/rsm/service/client/view_fetch.ts";
 import { singleNodeAt } from "../../../../raft/server/single_node.ts";
 import { syncMarkerName } from "../../../../raft/storage/file_names.ts";
-import { type DirectoryImage, Simulation } from "../../../../raft/testing/mod.ts";
+import type { DirectoryImage } from "../../../../raft/testing/mod.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 import { dataDir, KvCluster } from "../../../support/simulated_cluster.ts";
 import { entryPlaces } from "../../../support/entry_damage.ts";
 import { slow } from "../../../support/slow.ts";
@@ -101,26 +102,24 @@ class World extends KvCluster {
   }
 }
 
-function test(name: string, body: (world: World, simulation: Simulation) => Promise<void>, listen?: string): void {
-  slow.test(`first node: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1 });
-    await simulation.run(async () => {
-      const world = new World(simulation, { maxRaftState: 50_000 });
-      await world.startSingle("n1", listen);
-      await world.append("n1", "a");
-      await body(world, simulation);
-    });
-  });
-}
+const test = slow(simulatedTests({
+  topic: "first node",
+  async start(simulation, { listen }: { listen?: string }) {
+    const world = new World(simulation, { maxRaftState: 50_000 });
+    await world.startSingle("n1", listen);
+    await world.append("n1", "a");
+    return world;
+  },
+}));
 
 for (const listen of ["127.0.0.1:7001", "127.0.0.1:0"]) {
-  test(`it restarts unchanged on ${listen} after the cluster has grown`, async (world) => {
+  test(`it restarts unchanged on ${listen} after the cluster has grown`, { listen }, async (world) => {
     await world.grow();
     world.kill("n1");
     await world.startSingle("n1", listen);
     world.kill("n3");
     assertEquals(await world.append("n1", "b"), "ab");
-  }, listen);
+  });
 }
 
 test("it warns once of its settings, and the advised ones survive a lost disk", async (world, simulation) => {

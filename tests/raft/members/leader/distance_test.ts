@@ -4,7 +4,7 @@ import { MembersClient, MembersError } from "../../../../mod.ts";
 import { maxRoundTripMs } from "../../../../raft/wire/limits.ts";
 import { administerAtDistance, moveAway } from "../../../simulation/distances/distant_non_voter.ts";
 import { slow } from "../../../support/slow.ts";
-import { testWorld as test } from "../../../support/non_voter_world.ts";
+import { testWorld as test } from "./test_world.ts";
 
 slow(test)(
   "every command and log repair work at the longest distance, with TLS",

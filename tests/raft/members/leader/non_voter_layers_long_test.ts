@@ -12,9 +12,10 @@ import {
 } from "../../../../mod.ts";
 import { askStatus } from "../../../../raft/server/status.ts";
 import { DivergenceError } from "../../../../raft/node/apply/replica_check.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../../raft/testing/mod.ts";
 import { until } from "../../../support/until.ts";
 import { Journal } from "../../node/support/journal.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 
 const controllers = ["127.0.0.1:7000"];
 const names = ["r1", "r2", "r3"];
@@ -107,12 +108,7 @@ function statusOf({ ports }: World, id: string) {
   });
 }
 
-function test(name: string, body: (world: World, simulation: Simulation) => Promise<void>): void {
-  Deno.test(`non-voters: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1 });
-    await simulation.run(() => body(worldIn(simulation), simulation), { timeoutMs: 300_000 });
-  });
-}
+const test = simulatedTests({ topic: "non-voters", start: worldIn, limitMs: 300_000 });
 
 for (const [layer, start] of Object.entries(layers)) {
   test(`in ${layer}, they are ready, read, may die, and can be promoted`, async (world, simulation) => {

@@ -10,7 +10,8 @@ import { syncMarkerName } from "../../../../raft/storage/file_names.ts";
 import { maxListedNonVoters } from "../../../../raft/wire/limits.ts";
 import { dataDir } from "../../../support/simulated_cluster.ts";
 import { entryPlaces } from "../../../support/entry_damage.ts";
-import { type NonVoterWorld, testWorld as test } from "../../../support/non_voter_world.ts";
+import { type NonVoterWorld } from "../../../support/non_voter_world.ts";
+import { testWorld as test } from "./test_world.ts";
 import { flipBit } from "../../../support/simulated_disks.ts";
 
 const four = ["r1", "r2", "r3", "r4"];

@@ -4,7 +4,8 @@ import { countWork } from "../../../../raft/common/hooks/work.ts";
 import { MembersClient, ReplicatedStateMachine, type StateMachine } from "../../../../raft/mod.ts";
 import { sourceOf } from "../../../../raft/rsm/machine/state_machine.ts";
 import { sleep } from "../../../../raft/common/ports/clock.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../../raft/testing/mod.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 import { SimulatedCluster } from "../../../support/simulated_cluster.ts";
 
 const unitMs = 0.001;
@@ -70,28 +71,30 @@ class Cluster extends SimulatedCluster<Node, Options, MembersClient, unknown> {
 /** The log sizes at which a node that was away gets a snapshot, or the entries. */
 const maxRaftStates = { "loads a snapshot": 2_000, "applies a backlog": 2 ** 26 };
 
-function test(name: string, size: number, preferred: string[], scenario: (cluster: Cluster) => Promise<void>): void {
-  Deno.test(`transferees: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1, cost: { unitMs, maxTurnUnits: Infinity } });
-    const cluster = new Cluster(simulation, size, preferred);
-    await simulation.run(async () => {
-      await cluster.startAll();
-      await cluster.submit("first");
-      await cluster.delayFirstNode();
-      await scenario(cluster);
-    });
-  });
-}
+const test = simulatedTests({
+  topic: "transferees",
+  cost: { unitMs, maxTurnUnits: Infinity },
+  start: (simulation, { maxRaftState, preferred }) => new Cluster(simulation, maxRaftState, preferred),
+  async prepare(cluster) {
+    await cluster.startAll();
+    await cluster.submit("first");
+    await cluster.delayFirstNode();
+  },
+});
 
 for (const [activity, size] of Object.entries(maxRaftStates)) {
-  test(`a preferred node that ${activity} leads as soon as it has finished`, size, ["n1"], async (cluster) => {
-    const { term } = cluster;
-    const { node } = cluster.server("n1").replica;
-    const { index } = node.status().last;
-    await cluster.until("n1 to catch up", () => node.appliedIndex >= index, 3 * delayMs);
-    assertEquals(cluster.term, term);
-    await cluster.until("n1 to lead", () => cluster.leader() === "n1", 1_500);
-  });
+  test(
+    `a preferred node that ${activity} leads as soon as it has finished`,
+    { maxRaftState: size, preferred: ["n1"] },
+    async (cluster) => {
+      const { term } = cluster;
+      const { node } = cluster.server("n1").replica;
+      const { index } = node.status().last;
+      await cluster.until("n1 to catch up", () => node.appliedIndex >= index, 3 * delayMs);
+      assertEquals(cluster.term, term);
+      await cluster.until("n1 to lead", () => cluster.leader() === "n1", 1_500);
+    },
+  );
 
   const transfers = {
     "a leader that stops": (cluster: Cluster) => cluster.stop(cluster.leader()!),
@@ -105,7 +108,7 @@ for (const [activity, size] of Object.entries(maxRaftStates)) {
     },
   };
   for (const [name, transfer] of Object.entries(transfers)) {
-    test(`${name} passes over a node that ${activity}`, size, [], async (cluster) => {
+    test(`${name} passes over a node that ${activity}`, { maxRaftState: size, preferred: [] }, async (cluster) => {
       const { term } = cluster;
       const able = cluster.leader() === "n2" ? "n3" : "n2";
       await transfer(cluster);
@@ -113,14 +116,17 @@ for (const [activity, size] of Object.entries(maxRaftStates)) {
     });
   }
 
-  test(`a leader that ${activity} gives way`, size, [], async (cluster) => {
+  test(`a leader that ${activity} gives way`, { maxRaftState: size, preferred: [] }, async (cluster) => {
     await cluster.client().lead("n1");
     await cluster.until("another leader", () => !["n1", null].includes(cluster.leader()), 4_000);
     await cluster.submit("served");
   });
 }
 
-test("no leader gives way while all nodes apply a backlog", maxRaftStates["applies a backlog"], [], async (cluster) => {
+test("no leader gives way while all nodes apply a backlog", {
+  maxRaftState: maxRaftStates["applies a backlog"],
+  preferred: [],
+}, async (cluster) => {
   for (const id of cluster.ids) cluster.kill(id);
   await cluster.startAll({ isSlow: true });
   await cluster.until("a leader", () => cluster.leader() !== null);

@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { MembersClient, MembersError } from "../../../../mod.ts";
 import { currentVersion } from "../../../../raft/core/version.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
 import { slow } from "../../../support/slow.ts";
 
@@ -16,25 +16,24 @@ interface Upgraded {
 }
 
 /** Runs `test` on a cluster whose nodes have just been restarted with the next version. */
-async function afterUpgrade(
-  upgradeAfterMs: number | undefined,
-  test: (upgraded: Upgraded) => Promise<void>,
-): Promise<void> {
-  using simulation = new Simulation({ seed: 1 });
-  const cluster = new KvCluster(simulation, { upgradeAfterMs, version: nextVersion });
-  await simulation.run(async () => {
+const test = simulatedTests({
+  limitMs: 300_000,
+  async start(simulation, options: { upgradeAfterMs?: number }): Promise<Upgraded> {
+    const cluster = new KvCluster(simulation, { ...options, version: nextVersion });
     await cluster.startAll({ version: currentVersion });
     await cluster.client().put("k", "old");
     await cluster.stopAll();
     await cluster.startAll();
     await cluster.client().put("k", "new");
     const inUse = () => [...new Set([...cluster.servers.values()].map((server) => server.status().clusterVersion))];
-    await test({ cluster, members: new MembersClient(cluster.addresses, cluster.platform()), inUse });
-  }, { timeoutMs: 300_000 });
-}
+    return { cluster, members: new MembersClient(cluster.addresses, cluster.platform()), inUse };
+  },
+});
 
-slow.test("upgrade: a cluster switches by itself after the delay, and not before", () =>
-  afterUpgrade(30_000, async ({ cluster, members, inUse }) => {
+slow(test)(
+  "upgrade: a cluster switches by itself after the delay, and not before",
+  { upgradeAfterMs: 30_000 },
+  async ({ cluster, members, inUse }) => {
     await cluster.simulation.sleep(25_000);
     const { remainingMs, isManual, clusterVersion } = await members.upgradeStatus();
     assertEquals([inUse(), clusterVersion, isManual], [[currentVersion], currentVersion, false]);
@@ -43,35 +42,40 @@ slow.test("upgrade: a cluster switches by itself after the delay, and not before
     assertEquals(inUse(), [currentVersion]);
     await cluster.until("the switch", () => inUse().join() === `${nextVersion}`, 7_000);
     assertEquals((await members.upgradeStatus()).remainingMs, null);
-  }));
+  },
+);
 
-Deno.test("upgrade: without a delay of its own, a cluster waits for ten minutes", () =>
-  afterUpgrade(undefined, async ({ cluster, members, inUse }) => {
+test(
+  "upgrade: without a delay of its own, a cluster waits for ten minutes",
+  { upgradeAfterMs: undefined },
+  async ({ cluster, members, inUse }) => {
     await cluster.simulation.sleep(2_000);
     const { remainingMs } = await members.upgradeStatus();
     assertEquals([inUse(), Math.ceil((remainingMs ?? 0) / 60_000)], [[currentVersion], 10]);
-  }));
+  },
+);
 
-slow.test("upgrade: with an infinite delay, only finishUpgrade switches, and only if all members are upgraded", () =>
-  afterUpgrade(Infinity, async ({ cluster, members, inUse }) => {
-    await cluster.simulation.sleep(12_000);
-    assertEquals([inUse(), (await members.upgradeStatus()).isManual], [[currentVersion], true]);
-    const refusal = async () => (await assertRejects(() => members.finishUpgrade(), MembersError)).message;
+slow(test)("upgrade: with an infinite delay, only finishUpgrade switches, and only if all members are upgraded", {
+  upgradeAfterMs: Infinity,
+}, async ({ cluster, members, inUse }) => {
+  await cluster.simulation.sleep(12_000);
+  assertEquals([inUse(), (await members.upgradeStatus()).isManual], [[currentVersion], true]);
+  const refusal = async () => (await assertRejects(() => members.finishUpgrade(), MembersError)).message;
 
-    await cluster.stop("n3");
-    assertEquals((await members.upgradeStatus()).members.find(({ name }) => name === "n3")?.version, null);
-    assertStringIncludes(await refusal(), "n3 does not answer");
-    await cluster.start("n3", { version: currentVersion });
-    await cluster.until("n3 to follow", () => cluster.server("n3").status().leader !== null);
-    for (const leader of ["n1", "n3"]) {
-      await members.lead(leader);
-      assertStringIncludes(await refusal(), `n3 runs version ${currentVersion}`);
-    }
-    assertEquals(inUse(), [currentVersion]);
+  await cluster.stop("n3");
+  assertEquals((await members.upgradeStatus()).members.find(({ name }) => name === "n3")?.version, null);
+  assertStringIncludes(await refusal(), "n3 does not answer");
+  await cluster.start("n3", { version: currentVersion });
+  await cluster.until("n3 to follow", () => cluster.server("n3").status().leader !== null);
+  for (const leader of ["n1", "n3"]) {
+    await members.lead(leader);
+    assertStringIncludes(await refusal(), `n3 runs version ${currentVersion}`);
+  }
+  assertEquals(inUse(), [currentVersion]);
 
-    await cluster.stop("n3");
-    await cluster.start("n3");
-    await cluster.until("n3 to follow", () => cluster.server("n3").status().leader !== null);
-    assertEquals([await members.finishUpgrade(), await members.finishUpgrade()], [nextVersion, nextVersion]);
-    await cluster.until("the switch", () => inUse().join() === `${nextVersion}`);
-  }));
+  await cluster.stop("n3");
+  await cluster.start("n3");
+  await cluster.until("n3 to follow", () => cluster.server("n3").status().leader !== null);
+  assertEquals([await members.finishUpgrade(), await members.finishUpgrade()], [nextVersion, nextVersion]);
+  await cluster.until("the switch", () => inUse().join() === `${nextVersion}`);
+});

@@ -5,14 +5,15 @@ import { ShardClerk, ShardTokens } from "../../../../kv/mod.ts";
 import { overrideThresholds } from "../../../../raft/common/hooks/thresholds.ts";
 import { NodeClient, refused } from "../../../../raft/members/shared/protocol.ts";
 import { RaftNode } from "../../../../raft/node/node.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../../raft/testing/mod.ts";
 import { anonymousHello } from "../../../../raft/wire/hello.ts";
 import { WireListener } from "../../../../raft/wire/listener.ts";
 import { entryPlaces, withDamagedEntries } from "../../../support/entry_damage.ts";
 import { newNodeKey, nodeKey } from "../../../support/node_key.ts";
 import { reachingOnly } from "../../../support/relays.ts";
 import { ShardedWorld, type ShardedWorldOptions } from "../../../support/sharded_world.ts";
-import { dataDir, KvCluster } from "../../../support/simulated_cluster.ts";
+import { simulate, simulatedTests, started } from "../../../support/simulate.ts";
+import { dataDir, type KvCluster } from "../../../support/simulated_cluster.ts";
 import { slow } from "../../../support/slow.ts";
 import { until } from "../../../support/until.ts";
 import { callsGranted, claimsOf, framesGranted, type Target } from "./stranger.ts";
@@ -27,19 +28,13 @@ function targetOf({ address, service }: KvServer, kind: Target["kind"] = "store"
   return { address, node: service.node, clusterId: service.cluster.id, kind };
 }
 
-async function withCluster(
-  options: ConstructorParameters<typeof KvCluster>[1],
-  body: (cluster: KvCluster, simulation: Simulation) => Promise<void>,
-): Promise<void> {
+const defaults = {
   // The secret of a token is really random.
-  using simulation = new Simulation({ seed: 1, guard: false });
-  await simulation.run(async () => {
-    const cluster = new KvCluster(simulation, options);
-    await cluster.startAll();
-    await cluster.client().put("secret", "42");
-    await body(cluster, simulation);
-  }, { timeoutMs: 600_000 });
-}
+  guard: false,
+  limitMs: 600_000,
+  prepare: (cluster: KvCluster) => cluster.client().put("secret", "42"),
+};
+const test = simulatedTests(defaults);
 
 async function addToken(cluster: KvCluster): Promise<string> {
   await using tokens = new TokensClient(cluster.addresses, portsOf(cluster.platform()));
@@ -78,24 +73,23 @@ async function assertClosed(cluster: KvCluster): Promise<void> {
   }
 }
 
-Deno.test("node key: without tokens, the stranger's requests succeed", () =>
-  withCluster({ nodeKey }, async (cluster) => {
-    const platform = cluster.platform("stranger");
-    const follower = cluster.server(cluster.ids.find((id) => id !== cluster.leader())!);
-    const narrow = { ...platform, network: reachingOnly(platform.network, follower.address) };
-    const calls = ["get", "stale get", "count", "watch", "put", "tokens"];
-    assertEquals(await callsGranted(narrow, [follower.address], madeUp), calls);
-    const relayed = ["relayed backup", "relayed change", "relayed upgrade"];
-    const direct = ["backup", "promise", "hold", "founded", "quorum", "report", "entries", "time", "change", "upgrade"];
-    const granted = await framesGranted(platform, targetOf(cluster.server(cluster.leader()!)), madeUp);
-    assertEquals(granted.filter((name) => !name.startsWith("relayed")), [...direct, "lead"]);
-    await cluster.client().put("settled", "");
-    const relay = cluster.server(cluster.ids.find((id) => id !== cluster.leader())!);
-    assertEquals(
-      (await framesGranted(platform, targetOf(relay), madeUp)).filter((name) => name.startsWith("relayed")),
-      relayed,
-    );
-  }));
+test("node key: without tokens, the stranger's requests succeed", { nodeKey }, async (cluster) => {
+  const platform = cluster.platform("stranger");
+  const follower = cluster.server(cluster.ids.find((id) => id !== cluster.leader())!);
+  const narrow = { ...platform, network: reachingOnly(platform.network, follower.address) };
+  const calls = ["get", "stale get", "count", "watch", "put", "tokens"];
+  assertEquals(await callsGranted(narrow, [follower.address], madeUp), calls);
+  const relayed = ["relayed backup", "relayed change", "relayed upgrade"];
+  const direct = ["backup", "promise", "hold", "founded", "quorum", "report", "entries", "time", "change", "upgrade"];
+  const granted = await framesGranted(platform, targetOf(cluster.server(cluster.leader()!)), madeUp);
+  assertEquals(granted.filter((name) => !name.startsWith("relayed")), [...direct, "lead"]);
+  await cluster.client().put("settled", "");
+  const relay = cluster.server(cluster.ids.find((id) => id !== cluster.leader())!);
+  assertEquals(
+    (await framesGranted(platform, targetOf(relay), madeUp)).filter((name) => name.startsWith("relayed")),
+    relayed,
+  );
+});
 
 const closedShapes = {
   "a single node": { size: 1 },
@@ -104,17 +98,18 @@ const closedShapes = {
 };
 
 for (const [shape, options] of Object.entries(closedShapes)) {
-  slow.test(`node key: with tokens, ${shape} grants a stranger nothing`, () =>
-    withCluster(options, async (cluster, simulation) => {
-      const token = await addToken(cluster);
-      await simulation.sleep(500);
-      await assertClosed(cluster);
-      assertEquals(await cluster.client("client", { token }).get("secret"), "42");
-    }));
+  slow(test)(`node key: with tokens, ${shape} grants a stranger nothing`, options, async (cluster, simulation) => {
+    const token = await addToken(cluster);
+    await simulation.sleep(500);
+    await assertClosed(cluster);
+    assertEquals(await cluster.client("client", { token }).get("secret"), "42");
+  });
 }
 
-slow.test("node key: a node that restarts alone grants nothing, although it has not applied the token", () =>
-  withCluster({ nodeKey }, async (cluster, simulation) => {
+slow(test)(
+  "node key: a node that restarts alone grants nothing, although it has not applied the token",
+  { nodeKey },
+  async (cluster, simulation) => {
     await addToken(cluster);
     await simulation.sleep(500);
     for (const id of cluster.ids) cluster.kill(id);
@@ -122,10 +117,13 @@ slow.test("node key: a node that restarts alone grants nothing, although it has 
     const granted = await framesGranted(cluster.platform("stranger"), target, madeUp);
     // Without a leader, it postpones these.
     assertEquals(granted.filter((name) => !/backup|change|upgrade/.test(name)), []);
-  }));
+  },
+);
 
-slow.test("node key: a node with an empty directory demands the proof before it has any entry", () =>
-  withCluster({ nodeKey }, async (cluster, simulation) => {
+slow(test)(
+  "node key: a node with an empty directory demands the proof before it has any entry",
+  { nodeKey },
+  async (cluster, simulation) => {
     const token = await addToken(cluster);
     const joiner = await cluster.start("n4", { join: cluster.addresses });
     await simulation.sleep(500);
@@ -135,31 +133,35 @@ slow.test("node key: a node with an empty directory demands the proof before it 
     }, madeUp);
     assertEquals(granted.filter((name) => !/backup|change|upgrade/.test(name)), []);
     await membersOf(cluster, token).add("n4", joiner.address);
-  }));
+  },
+);
 
-slow.test("node key: a node that repairs its log gives no entries to a stranger, and gets its own from the members", () =>
-  withCluster({ nodeKey }, async (cluster, simulation) => {
-    await addToken(cluster);
-    await simulation.sleep(500);
-    for (const id of cluster.ids) cluster.kill(id);
-    const { disk } = simulation.process("n1");
-    const image = disk.image(dataDir);
-    disk.restore(dataDir, withDamagedEntries(image, [entryPlaces(image).get(3)!]));
-    const starting = cluster.start("n1");
-    await simulation.sleep(1_000);
-    const { network, clock } = cluster.platform("stranger");
-    const hello = { ...anonymousHello, ...madeUp.hello, role: "member" } as const;
-    const options = { network, clock, hello, timeoutMs: 1_000, cluster: null };
-    using asked = await NodeClient.dial(cluster.address("n1"), options) as NodeClient;
-    assertEquals(await asked.request({ kind: "report" }), refused("only a node may request this"));
-    await cluster.start("n2");
-    const { service } = await starting;
-    await cluster.until("n1 to catch up", () => service.node.hasCaughtUp);
-  }));
+slow(test)("node key: a node that repairs its log gives no entries to a stranger, and gets its own from the members", {
+  nodeKey,
+}, async (cluster, simulation) => {
+  await addToken(cluster);
+  await simulation.sleep(500);
+  for (const id of cluster.ids) cluster.kill(id);
+  const { disk } = simulation.process("n1");
+  const image = disk.image(dataDir);
+  disk.restore(dataDir, withDamagedEntries(image, [entryPlaces(image).get(3)!]));
+  const starting = cluster.start("n1");
+  await simulation.sleep(1_000);
+  const { network, clock } = cluster.platform("stranger");
+  const hello = { ...anonymousHello, ...madeUp.hello, role: "member" } as const;
+  const options = { network, clock, hello, timeoutMs: 1_000, cluster: null };
+  using asked = await NodeClient.dial(cluster.address("n1"), options) as NodeClient;
+  assertEquals(await asked.request({ kind: "report" }), refused("only a node may request this"));
+  await cluster.start("n2");
+  const { service } = await starting;
+  await cluster.until("n1 to catch up", () => service.node.hasCaughtUp);
+});
 
 for (const [which, key, advice] of [["no", undefined, "has no node key"], ["another", otherKey, "was not proved"]]) {
-  slow.test(`node key: a repair with ${which} key changes nothing, and says what to do`, () =>
-    withCluster({ nodeKey }, async (cluster, simulation) => {
+  slow(test)(
+    `node key: a repair with ${which} key changes nothing, and says what to do`,
+    { nodeKey },
+    async (cluster, simulation) => {
       await addToken(cluster);
       await simulation.sleep(500);
       cluster.kill("n1");
@@ -172,28 +174,30 @@ for (const [which, key, advice] of [["no", undefined, "has no node key"], ["anot
       cluster.kill("n1");
       const { service } = await cluster.start("n1", { nodeKey });
       await cluster.until("n1 to catch up", () => service.node.hasCaughtUp);
-    }));
+    },
+  );
 }
 
-Deno.test("node key: a connection from before the first token loses its rights", () =>
-  withCluster({ nodeKey }, async (cluster) => {
-    const { network, clock } = cluster.platform("stranger");
-    const hello = { ...anonymousHello, role: "member", nodeId: "n9#claimed" } as const;
-    const address = cluster.address(cluster.leader()!);
-    using asked = await NodeClient.dial(address, {
-      network,
-      clock,
-      hello,
-      timeoutMs: 1_000,
-      cluster: null,
-    }) as NodeClient;
-    assertEquals((await asked.request({ kind: "report" })).kind, "report");
-    await addToken(cluster);
-    assertEquals((await asked.request({ kind: "report" })).kind, "refused");
-  }));
+test("node key: a connection from before the first token loses its rights", { nodeKey }, async (cluster) => {
+  const { network, clock } = cluster.platform("stranger");
+  const hello = { ...anonymousHello, role: "member", nodeId: "n9#claimed" } as const;
+  const address = cluster.address(cluster.leader()!);
+  using asked = await NodeClient.dial(address, {
+    network,
+    clock,
+    hello,
+    timeoutMs: 1_000,
+    cluster: null,
+  }) as NodeClient;
+  assertEquals((await asked.request({ kind: "report" })).kind, "report");
+  await addToken(cluster);
+  assertEquals((await asked.request({ kind: "report" })).kind, "refused");
+});
 
-slow.test("node key: a process at a stopped member's address gets no message, and does not replace it", () =>
-  withCluster({ nodeKey }, async (cluster, simulation) => {
+slow(test)(
+  "node key: a process at a stopped member's address gets no message, and does not replace it",
+  { nodeKey },
+  async (cluster, simulation) => {
     const token = await addToken(cluster);
     const { node, clusterId, address } = targetOf(cluster.server("n3"));
     await cluster.stop("n3");
@@ -220,10 +224,12 @@ slow.test("node key: a process at a stopped member's address gets no message, an
     assertStringIncludes(keyless.status().waiting, "has not proved its node key");
     assertEquals(keyless.status().clusterId, "");
     await restart(cluster, "n3", { dataDir: "/empty" });
-  }));
+  },
+);
 
-slow.test("node key: the first token waits for the key on all members, which a rolling restart gives them", () =>
-  withCluster({}, async (cluster) => {
+slow(test)(
+  "node key: the first token waits for the key on all members, which a rolling restart gives them",
+  async (cluster) => {
     await assertRejects(() => addToken(cluster), Error, "balsa node-key node.key");
     for (const id of ["n1", "n2"]) await restart(cluster, id, { nodeKey });
     await membersOf(cluster).lead("n1");
@@ -234,10 +240,13 @@ slow.test("node key: the first token waits for the key on all members, which a r
     await assertRejects(() => addToken(cluster), Error, "n3 does not answer");
     await restart(cluster, "n3", { nodeKey });
     assertEquals(await cluster.client("client", { token: await addToken(cluster) }).get("secret"), "42");
-  }));
+  },
+);
 
-slow.test("node key: a member without the key starts only if the tokens were removed", () =>
-  withCluster({ nodeKey }, async (cluster, simulation) => {
+slow(test)(
+  "node key: a member without the key starts only if the tokens were removed",
+  { nodeKey },
+  async (cluster, simulation) => {
     const token = await addToken(cluster);
     await simulation.sleep(500);
     await cluster.stopAll();
@@ -247,46 +256,50 @@ slow.test("node key: a member without the key starts only if the tokens were rem
     await new TokensClient(cluster.addresses, { ...portsOf(cluster.platform()), token }).remove("ops");
     await simulation.sleep(500);
     for (const id of cluster.ids) await restart(cluster, id, { nodeKey: undefined });
-  }));
+  },
+);
 
-slow.test("node key: a start finds a token in a log that stays on disk, and reads little else again", () =>
-  withCluster({ nodeKey, maxRaftState: -1, limits: { maxRetainedBytes: 2 ** 20 } }, async (cluster, simulation) => {
-    using _evicting = overrideThresholds((name, { tiny }) => name === "log.cachedBytes" ? tiny : undefined);
-    const fill = async (token?: string): Promise<void> => {
-      const clerk = cluster.client("client", { token });
-      for (let count = 0; count < 8; count++) await clerk.put("large", "x".repeat(600_000));
-      await simulation.sleep(500);
-      await cluster.stop("n1");
-    };
-    const { readEvicted } = RaftNode.prototype;
-    let reads = 0;
-    RaftNode.prototype.readEvicted = function (from) {
-      reads++;
-      return readEvicted.call(this, from);
-    };
-    try {
-      await fill();
-      const { service } = await cluster.start("n1");
-      assertEquals(reads, 0);
-      await cluster.until("n1 to catch up", () => service.node.hasCaughtUp);
-      await simulation.sleep(2_000);
-      await fill(await addToken(cluster));
-      reads = 0;
-      await assertRejects(() => cluster.start("n1", { nodeKey: undefined }), NodeOptionsError, "balsa node-key");
-      assertEquals(reads, 1);
-    } finally {
-      RaftNode.prototype.readEvicted = readEvicted;
-    }
-  }));
+slow(test)("node key: a start finds a token in a log that stays on disk, and reads little else again", {
+  nodeKey,
+  maxRaftState: -1,
+  limits: { maxRetainedBytes: 2 ** 20 },
+}, async (cluster, simulation) => {
+  using _evicting = overrideThresholds((name, { tiny }) => name === "log.cachedBytes" ? tiny : undefined);
+  const fill = async (token?: string): Promise<void> => {
+    const clerk = cluster.client("client", { token });
+    for (let count = 0; count < 8; count++) await clerk.put("large", "x".repeat(600_000));
+    await simulation.sleep(500);
+    await cluster.stop("n1");
+  };
+  const { readEvicted } = RaftNode.prototype;
+  let reads = 0;
+  RaftNode.prototype.readEvicted = function (from) {
+    reads++;
+    return readEvicted.call(this, from);
+  };
+  try {
+    await fill();
+    const { service } = await cluster.start("n1");
+    assertEquals(reads, 0);
+    await cluster.until("n1 to catch up", () => service.node.hasCaughtUp);
+    await simulation.sleep(2_000);
+    await fill(await addToken(cluster));
+    reads = 0;
+    await assertRejects(() => cluster.start("n1", { nodeKey: undefined }), NodeOptionsError, "balsa node-key");
+    assertEquals(reads, 1);
+  } finally {
+    RaftNode.prototype.readEvicted = readEvicted;
+  }
+});
 
 slow.test("node key: the first token, or a second member, ends the upgrade delay", async () => {
-  await withCluster({ nodeKey, version: 11 }, async (cluster, simulation) => {
+  await simulate({ ...defaults, nodeKey, version: 11 }, async (cluster, simulation) => {
     for (const id of cluster.ids) await restart(cluster, id, { version: undefined });
     await addToken(cluster);
     await simulation.sleep(500);
     await assertFramesClosed(cluster.platform("stranger"), [targetOf(cluster.server("n1"))]);
   });
-  await withCluster({ size: 1, nodeKey, version: 11 }, async (cluster) => {
+  await simulate({ ...defaults, size: 1, nodeKey, version: 11 }, async (cluster) => {
     const token = await addToken(cluster);
     await restart(cluster, "n1", { version: undefined });
     const { address } = await cluster.start("n2", { join: cluster.addresses, version: undefined });
@@ -295,8 +308,10 @@ slow.test("node key: the first token, or a second member, ends the upgrade delay
   });
 });
 
-slow.test("node key: a member with another key blocks the switch, and is not cut off", () =>
-  withCluster({ nodeKey, version: 11 }, async (cluster, simulation) => {
+slow(test)(
+  "node key: a member with another key blocks the switch, and is not cut off",
+  { nodeKey, version: 11 },
+  async (cluster, simulation) => {
     const token = await addToken(cluster);
     for (const id of ["n1", "n2"]) await restart(cluster, id, { version: undefined });
     await restart(cluster, "n3", { version: undefined, nodeKey: otherKey });
@@ -304,21 +319,19 @@ slow.test("node key: a member with another key blocks the switch, and is not cut
     await restart(cluster, "n3", { version: undefined });
     await simulation.sleep(1_000);
     assertEquals(await membersOf(cluster, token).finishUpgrade(), 12);
-  }));
+  },
+);
 
-async function withShards(
+function withShards(
   options: ShardedWorldOptions,
   body: (world: ShardedWorld, simulation: Simulation, ports: ReturnType<typeof portsOf>) => Promise<void>,
 ): Promise<void> {
-  // The secret of a token is really random.
-  using simulation = new Simulation({ seed: 1, guard: false });
-  const world = new ShardedWorld(simulation, { shardCount: 2, ...options });
-  await simulation.run(async () => {
-    world.startAll();
+  const setup = { shardCount: 2, ...options, start: started(ShardedWorld), guard: false, limitMs: 600_000 };
+  return simulate(setup, async (world, simulation) => {
     await world.controller().join(world.groups(1));
     await world.clerk().put("secret", "42");
     await body(world, simulation, portsOf(simulation.process("operator").start()));
-  }, { timeoutMs: 600_000 });
+  });
 }
 
 slow.test("node key: with tokens, a sharded store grants a stranger nothing", () =>

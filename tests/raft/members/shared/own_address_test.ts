@@ -4,8 +4,9 @@ import { KvServer, type KvServerOptions } from "../../../../kv/mod.ts";
 import { recoverDataDirectory } from "../../../../raft/rsm/admin/disk.ts";
 import { advertisedAddress, hasLeft } from "../../../../raft/members/shared/own_address.ts";
 import { MembersClient, type NodeEvent, type Platform } from "../../../../raft/mod.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../../raft/testing/mod.ts";
 import { onHost } from "../../../support/host_network.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 import { dataDir, SimulatedCluster } from "../../../support/simulated_cluster.ts";
 import { slow } from "../../../support/slow.ts";
 
@@ -50,10 +51,7 @@ class Hosts extends SimulatedCluster<KvServer, KvServerOptions, MembersClient, u
   }
 }
 
-async function onHosts(test: (hosts: Hosts) => Promise<void>): Promise<void> {
-  using simulation = new Simulation({ seed: 1 });
-  await simulation.run(() => test(new Hosts(simulation)), { timeoutMs: 300_000 });
-}
+const test = simulatedTests({ start: (simulation) => new Hosts(simulation), limitMs: 300_000 });
 
 Deno.test("the advertised address comes from the options, and from the log only if they have none", () => {
   const wildcard = { listen: "0.0.0.0:0", bound: "0.0.0.0:5" };
@@ -81,8 +79,9 @@ Deno.test("the advertised address comes from the options, and from the log only 
 });
 
 for (const listen of ["0.0.0.0:7001", "10.0.0.1:7001", "n1.test:7001"]) {
-  slow.test(`a recovered node keeps its host name when it starts with --join and listens on ${listen}`, () =>
-    onHosts(async (hosts) => {
+  slow(test)(
+    `a recovered node keeps its host name when it starts with --join and listens on ${listen}`,
+    async (hosts) => {
       await hosts.bootstrap();
       await hosts.recover();
       await hosts.start("n1", { join, listen });
@@ -93,61 +92,57 @@ for (const listen of ["0.0.0.0:7001", "10.0.0.1:7001", "n1.test:7001"]) {
         await hosts.client().add(id, peers[id]);
       }
       assertEquals(await hosts.logged(), peers);
-    }));
+    },
+  );
 }
 
-Deno.test("--advertise gives a recovered node a new address, which appears in the add command that a new node suggests", () =>
-  onHosts(async (hosts) => {
-    await hosts.bootstrap();
-    await hosts.recover();
-    await hosts.start("n1", { join, advertise: "n1.new:7001" });
-    const n2 = await hosts.start("n2", { join, advertise: "n2.new:0" });
-    const advice = "balsa member add n2 n2.new:7001 --servers n1.new:7001 ";
-    await hosts.until("advice", () => n2.status().waiting.includes(advice));
-    await hosts.client().add("n2", "n2.new:7001");
-    assertEquals(await hosts.logged(), { n1: "n1.new:7001", n2: "n2.new:7001" });
-  }));
+test("--advertise gives a recovered node a new address, which appears in the add command that a new node suggests", async (hosts) => {
+  await hosts.bootstrap();
+  await hosts.recover();
+  await hosts.start("n1", { join, advertise: "n1.new:7001" });
+  const n2 = await hosts.start("n2", { join, advertise: "n2.new:0" });
+  const advice = "balsa member add n2 n2.new:7001 --servers n1.new:7001 ";
+  await hosts.until("advice", () => n2.status().waiting.includes(advice));
+  await hosts.client().add("n2", "n2.new:7001");
+  assertEquals(await hosts.logged(), { n1: "n1.new:7001", n2: "n2.new:7001" });
+});
 
-slow.test("a new advertised address is recorded although the former address still works", () =>
-  onHosts(async (hosts) => {
-    await hosts.bootstrap();
-    await hosts.stopAll();
-    await Promise.all(ids.map((id) => hosts.start(id, { join, advertise: `${id}.new:7001` })));
-    const areNew = async () => Object.values(await hosts.logged()).every((address) => address.includes(".new"));
-    await hosts.until("the new addresses", areNew, 60_000);
-  }));
+slow(test)("a new advertised address is recorded although the former address still works", async (hosts) => {
+  await hosts.bootstrap();
+  await hosts.stopAll();
+  await Promise.all(ids.map((id) => hosts.start(id, { join, advertise: `${id}.new:7001` })));
+  const areNew = async () => Object.values(await hosts.logged()).every((address) => address.includes(".new"));
+  await hosts.until("the new addresses", areNew, 60_000);
+});
 
-slow.test("a non-voter's new advertised address is recorded, and it stays a non-voter", () =>
-  onHosts(async (hosts) => {
-    await hosts.start("n1", { peers: { n1: peers.n1 } });
-    await hosts.start("n2", { join });
-    await hosts.client().add("n2", peers.n2, { voter: false });
-    await hosts.stop("n2");
-    await hosts.start("n2", { join, advertise: "n2.new:7001" });
-    await hosts.until("the new address", async () => (await hosts.logged())["n2"] === "n2.new:7001", 60_000);
-    assertEquals((await hosts.client().list()).members.map(({ isNonVoter }) => isNonVoter), [undefined, true]);
-  }));
+slow(test)("a non-voter's new advertised address is recorded, and it stays a non-voter", async (hosts) => {
+  await hosts.start("n1", { peers: { n1: peers.n1 } });
+  await hosts.start("n2", { join });
+  await hosts.client().add("n2", peers.n2, { voter: false });
+  await hosts.stop("n2");
+  await hosts.start("n2", { join, advertise: "n2.new:7001" });
+  await hosts.until("the new address", async () => (await hosts.logged())["n2"] === "n2.new:7001", 60_000);
+  assertEquals((await hosts.client().list()).members.map(({ isNonVoter }) => isNonVoter), [undefined, true]);
+});
 
-Deno.test("an advertised address that does not work is reported, and not recorded", () =>
-  onHosts(async (hosts) => {
-    await hosts.bootstrap();
-    await hosts.stop("n2");
-    await hosts.start("n2", { join, advertise: "n2.test:7002" });
-    const warning = () => hosts.events.find(({ event }) => event === "addressUnusable")?.message ?? "";
-    await hosts.until("a warning", () => warning() !== "", 30_000);
-    assertMatch(warning(), /^n2 advertises n2\.test:7002, but the cluster keeps it at n2\.test:7001: no node answers/);
-    assertEquals(await hosts.logged(), peers);
-  }));
+test("an advertised address that does not work is reported, and not recorded", async (hosts) => {
+  await hosts.bootstrap();
+  await hosts.stop("n2");
+  await hosts.start("n2", { join, advertise: "n2.test:7002" });
+  const warning = () => hosts.events.find(({ event }) => event === "addressUnusable")?.message ?? "";
+  await hosts.until("a warning", () => warning() !== "", 30_000);
+  assertMatch(warning(), /^n2 advertises n2\.test:7002, but the cluster keeps it at n2\.test:7001: no node answers/);
+  assertEquals(await hosts.logged(), peers);
+});
 
-Deno.test("a node without a known address asks for --advertise, and the advertised address is then recorded in the log", () =>
-  onHosts(async (hosts) => {
-    await hosts.start("n1", { peers: { n1: "0.0.0.0:0" } });
-    await hosts.until("n1 to lead", () => hosts.leader() === "n1");
-    assertEquals(await hosts.logged(), { n1: "" });
-    await hosts.stop("n1");
-    await hosts.start("n1", { join });
-    await hosts.until("advice", () => hosts.events.some(({ message }) => message.endsWith("--advertise HOST:PORT")));
-    await hosts.stop("n1");
-    await hosts.start("n1", { join, advertise: peers.n1 });
-    await hosts.until("the address", async () => (await hosts.logged())["n1"] === peers.n1);
-  }));
+test("a node without a known address asks for --advertise, and the advertised address is then recorded in the log", async (hosts) => {
+  await hosts.start("n1", { peers: { n1: "0.0.0.0:0" } });
+  await hosts.until("n1 to lead", () => hosts.leader() === "n1");
+  assertEquals(await hosts.logged(), { n1: "" });
+  await hosts.stop("n1");
+  await hosts.start("n1", { join });
+  await hosts.until("advice", () => hosts.events.some(({ message }) => message.endsWith("--advertise HOST:PORT")));
+  await hosts.stop("n1");
+  await hosts.start("n1", { join, advertise: peers.n1 });
+  await hosts.until("the address", async () => (await hosts.logged())["n1"] === peers.n1);
+});

@@ -4,8 +4,9 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
-import { Simulation } from "../../../../raft/testing/mod.ts";
-import { KvCluster } from "../../../support/simulated_cluster.ts";
+import type { Simulation } from "../../../../raft/testing/mod.ts";
+import { simulate } from "../../../support/simulate.ts";
+import type { KvCluster } from "../../../support/simulated_cluster.ts";
 
 const large = 1_000_000;
 
@@ -14,10 +15,7 @@ async function afterPut<Result>(
   bytes: number,
   scenario: (cluster: KvCluster, simulation: Simulation, leader: string) => Promise<Result>,
 ): Promise<Result> {
-  using simulation = new Simulation({ seed: 1 });
-  const cluster = new KvCluster(simulation);
-  return await simulation.run(async () => {
-    await cluster.startAll();
+  return await simulate({}, async (cluster, simulation) => {
     await cluster.client().put("key", "v".repeat(bytes));
     return await scenario(cluster, simulation, cluster.leader()!);
   });

@@ -7,9 +7,10 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { NodeEvent } from "../../../../raft/mod.ts";
 import { defaultTiming } from "../../../../raft/node/contracts/timing.ts";
 import { PollCheck } from "../../../../raft/node/leadership/poll_check.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../../raft/testing/mod.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
-import { KvCluster } from "../../../support/simulated_cluster.ts";
+import { simulatedTests, startKvCluster } from "../../../support/simulate.ts";
+import type { KvCluster } from "../../../support/simulated_cluster.ts";
 import { throttleDisk } from "../../../support/throttled_disk.ts";
 import { slow } from "../../../support/slow.ts";
 
@@ -70,30 +71,27 @@ interface World {
   eventsOf(name: NodeEvent["event"]): NodeEvent[];
 }
 
-function testCluster(name: string, scenario: (world: World) => Promise<void>): void {
-  Deno.test(`starved event loop: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1 });
+const test = simulatedTests({
+  topic: "starved event loop",
+  async start(simulation): Promise<World> {
     const events: NodeEvent[] = [];
-    const cluster = new KvCluster(simulation, { onEvent: (event) => events.push(event) });
-    await simulation.run(async () => {
-      await cluster.startAll();
-      await cluster.client().put("key", "old");
-      await cluster.until("all nodes to follow", () => cluster.ids.every((id) => cluster.server(id).status().leader));
-      const leader = cluster.leader()!;
-      await scenario({
-        cluster,
-        simulation,
-        leader,
-        followers: cluster.ids.filter((id) => id !== leader),
-        starve: (ids) => ids.forEach((id, at) => simulation.process(id).starve(610 + 17 * at)),
-        eventsOf: (name) => events.filter(({ event }) => event === name),
-      });
-    });
-  });
-}
+    const cluster = await startKvCluster(simulation, { onEvent: (event) => events.push(event) });
+    await cluster.client().put("key", "old");
+    await cluster.until("all nodes to follow", () => cluster.ids.every((id) => cluster.server(id).status().leader));
+    const leader = cluster.leader()!;
+    return {
+      cluster,
+      simulation,
+      leader,
+      followers: cluster.ids.filter((id) => id !== leader),
+      starve: (ids) => ids.forEach((id, at) => simulation.process(id).starve(610 + 17 * at)),
+      eventsOf: (name) => events.filter(({ event }) => event === name),
+    };
+  },
+});
 
 for (const who of ["the leader", "both followers", "all nodes"] as const) {
-  slow(testCluster)(`on ${who}, it costs no election and no put, and is reported until it ends`, async (world) => {
+  slow(test)(`on ${who}, it costs no election and no put, and is reported until it ends`, async (world) => {
     const { cluster, simulation, leader, followers, starve, eventsOf } = world;
     const ids = { "the leader": [leader], "both followers": followers, "all nodes": cluster.ids }[who];
     const { term } = cluster;
@@ -111,14 +109,14 @@ for (const who of ["the leader", "both followers", "all nodes"] as const) {
   });
 }
 
-slow(testCluster)("a leader that loses power is still replaced", async ({ cluster, leader, starve }) => {
+slow(test)("a leader that loses power is still replaced", async ({ cluster, leader, starve }) => {
   starve(cluster.ids);
   cluster.kill(leader, "power");
   await cluster.until("a new leader", () => cluster.leader() !== null, 10_000);
   await cluster.client("client", { timeoutMs: 20_000 }).put("key", "new");
 });
 
-testCluster("a leader that is cut off serves no lease read, although it steps down late", async (world) => {
+test("a leader that is cut off serves no lease read, although it steps down late", async (world) => {
   const { cluster, simulation, leader, followers } = world;
   const reader = cluster.client("reader", {}, [cluster.address(leader)]);
   await reader.get("key", { consistency: "lease" });
@@ -140,7 +138,7 @@ for (
   const name = `a write of ${syncMs} ms ${isStarved ? "with" : "without"} it is ${
     isBlamed ? "the" : "not the"
   } disk's fault`;
-  slow(testCluster)(name, async ({ cluster, simulation, leader, starve, eventsOf }) => {
+  slow(test)(name, async ({ cluster, simulation, leader, starve, eventsOf }) => {
     if (isStarved) starve([leader]);
     throttleDisk(simulation.process(leader).disk, () => syncMs);
     await cluster.client("client", { timeoutMs: 30_000 }).put("key", "new");
@@ -150,7 +148,7 @@ for (
   });
 }
 
-testCluster("neither a pause nor a lost majority is reported as one", async (world) => {
+test("neither a pause nor a lost majority is reported as one", async (world) => {
   const { cluster, simulation, leader, followers, eventsOf } = world;
   for (const id of followers) cluster.kill(id, "power");
   await simulation.sleep(200);

@@ -2,8 +2,8 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { NotDoneError } from "../../../../mod.ts";
 import { isJoint } from "../../../../raft/core/configuration.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
 import { NonVoterWorld } from "../../../support/non_voter_world.ts";
+import { simulatedTests, started } from "../../../support/simulate.ts";
 import { slow } from "../../../support/slow.ts";
 
 const oneWayMs = 5;
@@ -14,19 +14,17 @@ interface Context {
   readonly followers: readonly string[];
 }
 
-function test(name: string, size: number, body: (context: Context) => Promise<void>): void {
-  slow.test(`follower reads: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1, network: { latency: { minMs: oneWayMs, maxMs: oneWayMs } } });
-    await simulation.run(async () => {
-      const world = new NonVoterWorld(simulation, { size });
-      await world.startAll();
-      await world.client().put("k", "v");
-      for (const id of world.ids) await world.untilReady(id);
-      const leader = world.leader()!;
-      await body({ world, leader, followers: world.ids.filter((id) => id !== leader) });
-    });
-  });
-}
+const test = slow(simulatedTests({
+  topic: "follower reads",
+  network: { latency: { minMs: oneWayMs, maxMs: oneWayMs } },
+  start: started(NonVoterWorld),
+  async around(world, body: (context: Context) => Promise<unknown>) {
+    await world.client().put("k", "v");
+    for (const id of world.ids) await world.untilReady(id);
+    const leader = world.leader()!;
+    await body({ world, leader, followers: world.ids.filter((id) => id !== leader) });
+  },
+}));
 
 function read(world: NonVoterWorld, id: string): Promise<unknown> {
   return world.server(id).service.read({ kind: "get", key: "k" }, { timeoutMs: 100 });
@@ -49,22 +47,22 @@ async function assertNeedsQuorum(context: Context, reader: string): Promise<void
   await assertRejects(() => read(context.world, reader), NotDoneError);
 }
 
-test("one of three voters needs one round trip, and only the leader", 3, async (context) => {
+test("one of three voters needs one round trip, and only the leader", { size: 3 }, async (context) => {
   const { world, followers } = context;
   for (const id of followers) assertEquals(await roundTrips(world, id), 1);
   leaveAlone(context, followers[0]!);
   assertEquals(await roundTrips(world, followers[0]!), 1);
 });
 
-test("one of five voters needs a quorum", 5, (context) => assertNeedsQuorum(context, context.followers[0]!));
+test("one of five voters needs a quorum", { size: 5 }, (context) => assertNeedsQuorum(context, context.followers[0]!));
 
-test("a non-voter needs a quorum", 3, async (context) => {
+test("a non-voter needs a quorum", { size: 3 }, async (context) => {
   await context.world.addNonVoters("r1");
   await context.world.untilReady("r1");
   await assertNeedsQuorum(context, "r1");
 });
 
-test("a voter that is being removed needs a quorum of the new configuration", 3, async (context) => {
+test("a voter that is being removed needs a quorum of the new configuration", { size: 3 }, async (context) => {
   const { world, leader, followers: [leaving, staying] } = context;
   const { node } = world.server(leader).service;
   // The change cannot commit while this disk stalls. Heartbeats are still answered.

@@ -4,13 +4,14 @@
  * the monotonic time since the previous timestamp.
  */
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
-import { type Clerk, Lock } from "../../../../mod.ts";
+import { Lock } from "../../../../mod.ts";
 import { simpleConfiguration } from "../../../../raft/core/configuration.ts";
 import type { RaftEvent } from "../../../../raft/core/message.ts";
 import { Timestamps } from "../../../../raft/node/proposals/timestamps.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { inWorld, numberOf } from "../../../kv/shards/in_world.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
 
 const hourMs = 3_600_000;
@@ -144,35 +145,39 @@ Deno.test("clock steps: all clocks step while the cluster is down, and the time 
   }));
 
 /** Runs a test against a single node. */
-async function withNode(test: (clerk: Clerk, cluster: KvCluster, simulation: Simulation) => Promise<void>) {
-  using simulation = new Simulation({ seed: 3 });
-  await simulation.run(async () => {
-    const cluster = new KvCluster(simulation, { size: 1 });
-    await cluster.startAll();
+const test = simulatedTests({
+  seed: 3,
+  size: 1,
+  limitMs: hourMs,
+  async around(cluster, body, simulation) {
     await using clerk = cluster.client();
-    await test(clerk, cluster, simulation);
-  }, { timeoutMs: hourMs });
-}
+    await body(clerk, cluster, simulation);
+  },
+});
 
-Deno.test("clock steps: a holder keeps its lock through a step that expires its session", () =>
-  withNode(async (clerk, cluster, simulation) => {
+test(
+  "clock steps: a holder keeps its lock through a step that expires its session",
+  async (clerk, cluster, simulation) => {
     await using held = await new Lock(clerk, "job", { leaseMs: 1_000 }).acquire();
     const { time } = simulation.process("n1");
     time.jumpWall(2 * hourMs);
     assertEquals(await new Lock(cluster.client("other"), "job").tryAcquire(), null);
     await simulation.sleep(5_000);
     assertEquals([held.isHeld, (await clerk.lockState("job")).token], [true, held.token]);
-  }));
+  },
+);
 
-Deno.test("clock steps: a restart of an idle cluster extends a long lease by at most a minute", () =>
-  withNode(async (clerk, cluster, simulation) => {
+test(
+  "clock steps: a restart of an idle cluster extends a long lease by at most a minute",
+  async (clerk, cluster, simulation) => {
     const lease = await clerk.grantLease(600_000);
     await simulation.sleep(290_000);
     cluster.kill("n1");
     await cluster.start("n1");
     await clerk.put("a", "b");
     assertAlmostEquals((await clerk.timeToLive(lease))?.remainingMs ?? 0, 340_000, 31_000);
-  }));
+  },
+);
 
 Deno.test("clock steps: a lock keeps its remaining time when its shard moves to a group whose clocks are ahead", () =>
   inWorld({ groups: [1, 2], servers: 1 }, async (world, simulation) => {

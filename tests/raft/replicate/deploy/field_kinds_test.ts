@@ -1,8 +1,9 @@
 /** A field that `state()` declares as another kind of collection than the stored one. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { type ReplicatedContext, ReplicatedMap } from "../../../../mod.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../../raft/testing/mod.ts";
 import { blockOf } from "../../../docs/guide_blocks.ts";
+import { simulatedTests, started } from "../../../support/simulate.ts";
 import { slow } from "../../../support/slow.ts";
 import { AppCluster } from "../app_cluster.ts";
 
@@ -50,17 +51,12 @@ class Shops extends AppCluster<Shop, typeof commands> {
   }
 }
 
-function test(name: string, orders: () => Orders, body: (cluster: Shops) => Promise<void>): void {
-  slow.test(`field kinds: ${name}`, async () => {
-    using simulation = new Simulation({ seed: name });
-    await simulation.run(async () => {
-      const cluster = new Shops(simulation, orders);
-      await cluster.startAll();
-      await cluster.server("n1").call.visit();
-      await body(cluster);
-    });
-  });
-}
+const test = slow(simulatedTests({
+  topic: "field kinds",
+  isSeededByName: true,
+  start: (simulation, { orders }: { orders: () => Orders }) => started(Shops)(simulation, orders),
+  prepare: (cluster) => cluster.server("n1").call.visit(),
+}));
 
 const advice =
   /"orders" is a ReplicatedMap in state\(\), but an? \w+ in the stored state; convert it in step 1 .*version: 2/;
@@ -68,7 +64,7 @@ const advice =
 for (const kind of ["object", "array"] as const) {
   test(
     `a stored ${kind} halts a deploy at its first node, and the old program can return`,
-    empty[kind],
+    { orders: empty[kind] },
     async (cluster) => {
       assertMatch(await cluster.deploy("n1", { state: grown }) ?? "", advice);
       assertEquals(cluster.warnings.length, 1);
@@ -82,13 +78,17 @@ for (const kind of ["object", "array"] as const) {
   );
 }
 
-test("a version without a step is not stored, even if every node runs it", empty.object, async (cluster) => {
-  for (const id of cluster.ids) await cluster.deploy(id, { state: grown, version: 1 });
-  for (const id of cluster.ids) assertEquals(await cluster.deploy(id, {}), "");
-  assertEquals(await cluster.server("n1").call.visit(), 2);
-});
+test(
+  "a version without a step is not stored, even if every node runs it",
+  { orders: empty.object },
+  async (cluster) => {
+    for (const id of cluster.ids) await cluster.deploy(id, { state: grown, version: 1 });
+    for (const id of cluster.ids) assertEquals(await cluster.deploy(id, {}), "");
+    assertEquals(await cluster.server("n1").call.visit(), 2);
+  },
+);
 
-test("a stored Map causes a warning, and halts nothing", empty.map, async (cluster) => {
+test("a stored Map causes a warning, and halts nothing", { orders: empty.map }, async (cluster) => {
   assertEquals(await cluster.deploy("n1", { state: grown }), "");
   assertMatch(cluster.warnings.join(), advice);
   cluster.warnings.length = 0;
@@ -96,25 +96,29 @@ test("a stored Map causes a warning, and halts nothing", empty.map, async (clust
   assertEquals(cluster.warnings.length, 3);
 });
 
-test("a stored value that is no collection causes no warning", () => null as never, async (cluster) => {
+test("a stored value that is no collection causes no warning", { orders: () => null as never }, async (cluster) => {
   assertEquals(await cluster.deploy("n1", { state: grown }), "");
   assertEquals(cluster.warnings, []);
 });
 
-test("a node is ready again once a command has converted the field", empty.object, async (cluster) => {
+test("a node is ready again once a command has converted the field", { orders: empty.object }, async (cluster) => {
   await cluster.deploy("n1", { state: grown });
   await cluster.server("n1").call.convert();
   await cluster.until("readiness", () => cluster.server("n1").status().notReady === "");
 });
 
-test("a command that changes a field's kind makes no running node unready", () => grown().orders, async (cluster) => {
-  await cluster.simulation.sleep(1_500);
-  await cluster.server("n1").call.reset();
-  await cluster.simulation.sleep(1_500);
-  assertEquals(cluster.ids.map((id) => cluster.server(id).status().notReady), ["", "", ""]);
-});
+test(
+  "a command that changes a field's kind makes no running node unready",
+  { orders: () => grown().orders },
+  async (cluster) => {
+    await cluster.simulation.sleep(1_500);
+    await cluster.server("n1").call.reset();
+    await cluster.simulation.sleep(1_500);
+    assertEquals(cluster.ids.map((id) => cluster.server(id).status().notReady), ["", "", ""]);
+  },
+);
 
-test("migrate() may leave the conversion to a timer", empty.object, async (cluster) => {
+test("migrate() may leave the conversion to a timer", { orders: empty.object }, async (cluster) => {
   const migrate = (_state: Shop, _from: number, { after }: ReplicatedContext) => after(0, "convert");
   for (const id of cluster.ids) assertEquals(await cluster.deploy(id, { state: grown, version: 1, migrate }), "");
   assert(await cluster.server("n1").read(({ orders }) => orders instanceof ReplicatedMap));
@@ -124,7 +128,7 @@ for (const kind of ["object", "array", "map"] as const) {
   const text = blockOf("migrations", "growth.js").replace("take.object(", `take.${kind}(`)
     .replace("@balsa/balsa", import.meta.resolve("../../../../mod.ts"));
   const { growth } = await import(`data:text/javascript,${encodeURIComponent(text)}`);
-  test(`the guide's recipe converts a full ${kind}`, empty[kind], async (cluster) => {
+  test(`the guide's recipe converts a full ${kind}`, { orders: empty[kind] }, async (cluster) => {
     const app = cluster.client();
     const value = "x".repeat(400);
     const count = 9_998;

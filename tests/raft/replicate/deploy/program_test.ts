@@ -12,9 +12,9 @@ import { CborWriter } from "../../../../raft/common/encoding/cbor_writer.ts";
 import { ObjectMachine } from "../../../../raft/replicate/object_machine.ts";
 import { PlainState } from "../../../../raft/replicate/state/state.ts";
 import { MembersClient } from "../../../../raft/members/client.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "../app_cluster.ts";
 import { currentVersion } from "../../../../raft/core/version.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 import { slow } from "../../../support/slow.ts";
 
 type Shop = Record<string, unknown>;
@@ -60,12 +60,11 @@ class Shops extends AppCluster<Shop, typeof commands> {
   }
 }
 
-function test(name: string, body: (shops: Shops) => Promise<void>, size = 3): void {
-  slow.test(`program: ${name}`, async () => {
-    using simulation = new Simulation({ seed: name });
-    await simulation.run(() => body(new Shops(simulation, { ...first, size })));
-  });
-}
+const test = slow(simulatedTests({
+  topic: "program",
+  isSeededByName: true,
+  start: (simulation, { size = 3 }) => new Shops(simulation, { ...first, size }),
+}));
 
 test("new fields are filled in, and deleted ones stay deleted", async (shops) => {
   await shops.deploy(first);
@@ -128,13 +127,13 @@ test("a migration takes effect once, before the first read, and not in a new clu
   assertEquals([programVersion, stateVersion], [2, 2]);
 });
 
-test("the event of a migration without new fields names only the migration", async (shops) => {
+test("the event of a migration without new fields names only the migration", { size: 1 }, async (shops) => {
   await shops.deploy(first);
   await shops.server("n1").call.sell();
   await shops.deploy({ ...first, version: 1, migrate() {} });
   await shops.server("n1").call.sell();
   assert(shops.hasEvent("stateUpgrading: The leader changes the stored state to migrate from version 0 to 1"));
-}, 1);
+});
 
 // A leader is outdated if its program is older than the stored state. It transfers leadership once another node runs
 // the newer program.
@@ -191,7 +190,7 @@ test("a minority does not migrate, even if it leads", async (shops) => {
   assertEquals(await shops.server("n1").call.sell(), 500);
 });
 
-test("half of the voters do not migrate", async (shops) => {
+test("half of the voters do not migrate", { size: 4 }, async (shops) => {
   await shops.deploy(first);
   await shops.server("n1").call.sell();
   // Only n1 and n2 have the newest entry among the nodes that run afterwards.
@@ -201,7 +200,7 @@ test("half of the voters do not migrate", async (shops) => {
   await shops.deploy(second, ["n1", "n2"]);
   await shops.deploy(first, ["n4"]);
   assertEquals([await shops.server("n1").call.sell(), shops.leader()], [4, "n4"]);
-}, 4);
+});
 
 /** Version 1 converts five prices, one in each batch. Version 2 adds them up. */
 function converting(version: 1 | 2, toCents: (price: number) => number): Program {

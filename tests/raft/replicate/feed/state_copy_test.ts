@@ -8,8 +8,8 @@ import { encodePlain } from "../../../../raft/replicate/state/codec.ts";
 import { StateCopy } from "../../../../raft/replicate/feed/state_copy.ts";
 import { CallError } from "../../../../raft/rsm/service/client/contracts/call_error.ts";
 import type { ServiceCallOptions } from "../../../../raft/rsm/service/client/contracts/options.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
-import { setThresholds } from "../../../support/thresholds.ts";
+import type { Simulation } from "../../../../raft/testing/mod.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 
 interface State {
   text: string;
@@ -57,13 +57,12 @@ class StateCopyFixture {
   }
 }
 
-function test(name: string, body: (world: StateCopyFixture) => Promise<void>): void {
-  Deno.test(`state copy: ${name}`, async () => {
-    using _thresholds = setThresholds({ "transfers.chunkBytes": 100, "stateSlices.bytes": 100, "feed.answerItems": 1 });
-    using simulation = new Simulation({ seed: 1 });
-    await simulation.run(() => body(new StateCopyFixture(simulation)), { timeoutMs: 60_000 });
-  });
-}
+const test = simulatedTests({
+  topic: "state copy",
+  thresholds: { "transfers.chunkBytes": 100, "stateSlices.bytes": 100, "feed.answerItems": 1 },
+  limitMs: 60_000,
+  start: (simulation) => new StateCopyFixture(simulation),
+});
 
 const faults: Record<string, (answer: Extract<FeedAnswer, { kind: "chunk" }>) => FeedAnswer> = {
   "wrong bytes": (chunk) => chunk.at === 5 ? { ...chunk, bytes: chunk.bytes.map(() => 98) } : chunk,

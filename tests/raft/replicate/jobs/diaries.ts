@@ -5,8 +5,9 @@
  */
 import type { JobInfo } from "../../../../raft/replicate/jobs/listing.ts";
 import type { ProgramOptions, ReplicatedContext } from "../../../../raft/replicate/program/program.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "../app_cluster.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 
 export interface Diary {
   notes: string[];
@@ -69,9 +70,8 @@ export class Diaries extends AppCluster<Diary, typeof commands> {
 }
 
 /** Defines a test on a cluster that has not been started. */
-export function test(name: string, program: Options, body: (cluster: Diaries) => Promise<void>): void {
-  Deno.test(`schedule: ${name}`, async () => {
-    using simulation = new Simulation({ seed: name });
-    await simulation.run(() => body(new Diaries(simulation, program)));
-  });
-}
+export const test = simulatedTests({
+  topic: "schedule",
+  isSeededByName: true,
+  start: (simulation, program: Options) => new Diaries(simulation, program),
+});

@@ -3,8 +3,8 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { CommandError } from "../../../../raft/replicate/program/calls.ts";
 import type { ProgramOptions } from "../../../../raft/replicate/program/program.ts";
 import { StateError } from "../../../../raft/replicate/state/copy.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "../app_cluster.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 import { slow } from "../../../support/slow.ts";
 
 interface Till {
@@ -20,24 +20,17 @@ const commands = {
   report: (state: Till, length: number) => String(++state.sales).padEnd(length),
 };
 
-function test(
-  name: string,
-  program: ProgramOptions<Till>,
-  body: (cluster: AppCluster<Till, typeof commands>) => Promise<void>,
-): void {
-  Deno.test(`idempotency: ${name}`, async () => {
-    using simulation = new Simulation({ seed: name });
-    await simulation.run(async () => {
-      const cluster = new AppCluster(simulation, { state: () => ({ sales: 0 }), commands, ...program });
-      await cluster.startAll({ maxRaftState: 500 });
-      await body(cluster);
-    });
-  });
-}
+const test = simulatedTests({
+  topic: "idempotency",
+  isSeededByName: true,
+  start: (simulation, program: ProgramOptions<Till>) =>
+    new AppCluster(simulation, { state: () => ({ sales: 0 }), commands, ...program }),
+  prepare: (cluster) => cluster.startAll({ maxRaftState: 500 }),
+});
 
 const keyed = { idempotencyKey: "a" };
 
-slow(test)("every process gets the first result, also after a restart", {}, async (cluster) => {
+slow(test)("every process gets the first result, also after a restart", async (cluster) => {
   await using client = cluster.client();
   const callers = [client, ...cluster.servers.values()];
   assertEquals(await Promise.all(callers.map(({ call }) => call.sell({ a: 1, b: 2 }, keyed))), [1, 1, 1, 1]);
@@ -49,7 +42,7 @@ slow(test)("every process gets the first result, also after a restart", {}, asyn
 });
 
 // A command's error is stored like a result, so a retry with the same key gets the same error.
-test("an error is a result", {}, async (cluster) => {
+test("an error is a result", async (cluster) => {
   const { call } = cluster.server("n1");
   for (let round = 0; round < 2; round++) {
     assertEquals(
@@ -60,7 +53,7 @@ test("an error is a result", {}, async (cluster) => {
   }
 });
 
-test("misuse is rejected, and changes nothing", {}, async (cluster) => {
+test("misuse is rejected, and changes nothing", async (cluster) => {
   const { call, read } = cluster.server("n1");
   const unknown = Reflect.get(call, "unknown") as typeof call.sell;
   await assertRejects(() => unknown(1, keyed), StateError, "has no command");

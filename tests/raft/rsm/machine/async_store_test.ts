@@ -3,7 +3,7 @@ import { assertEquals, assertGreater, assertLess, assertRejects } from "@std/ass
 import { NotDoneError, ReplicatedStateMachine } from "../../../../mod.ts";
 import { takeSource } from "../../../../raft/rsm/machine/machine_check.ts";
 import { sourceOf } from "../../../../raft/rsm/machine/state_machine.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 import { slow } from "../../../support/slow.ts";
 
 /** Counts its commands. A command or a query is the time that it takes. */
@@ -40,19 +40,18 @@ class Counter {
   }
 }
 
-function test(name, body) {
-  Deno.test(`an asynchronous store: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1 });
-    const start = async (members = {}, options = {}) => {
-      const process = simulation.process(options.id ?? "n1");
-      if (process.isAlive) process.kill();
-      const machine = Object.assign(new Counter(simulation), members);
-      const common = { dataDir: "/data", platform: process.start(), onEvent() {} };
-      return Object.assign(await ReplicatedStateMachine.start({ ...common, machine, ...options }), { machine });
-    };
-    await simulation.run(() => body(start, simulation), { timeoutMs: 100_000 });
-  });
-}
+const test = simulatedTests({
+  topic: "an asynchronous store",
+  limitMs: 100_000,
+  // The body gets a function that starts a node.
+  start: (simulation) => async (members = {}, options = {}) => {
+    const process = simulation.process(options.id ?? "n1");
+    if (process.isAlive) process.kill();
+    const machine = Object.assign(new Counter(simulation), members);
+    const common = { dataDir: "/data", platform: process.start(), onEvent() {} };
+    return Object.assign(await ReplicatedStateMachine.start({ ...common, machine, ...options }), { machine });
+  },
+});
 
 const times = (count, call) => Promise.all(Array.from({ length: count }, call));
 const stale = { consistency: "stale" };

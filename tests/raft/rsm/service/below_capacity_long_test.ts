@@ -1,8 +1,8 @@
 /** Flow control must not harm a cluster that can carry its load. A call that fails rejects, and so fails its test. */
 import { assertEquals, assertLess } from "@std/assert";
-import { Simulation } from "../../../../raft/testing/mod.ts";
-import { KvCluster } from "../../../support/simulated_cluster.ts";
+import type { Simulation } from "../../../../raft/testing/mod.ts";
 import { unordered } from "../../../support/unordered.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 
 const names = ["n1", "n2", "n3"];
 const large = new Uint8Array(100_000);
@@ -25,17 +25,11 @@ function setLatency({ network }: Simulation, receivers: readonly string[], ms: n
   for (const from of names) for (const to of receivers) network.setLinkLatency(from, to, { minMs: ms, maxMs: ms });
 }
 
-function test(name: string, body: (cluster: KvCluster, simulation: Simulation) => Promise<unknown>): void {
-  Deno.test(`below capacity: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1, network: { fragmentProbability: 0 } });
-    const cluster = new KvCluster(simulation, {});
-    await simulation.run(async () => {
-      await Promise.all(names.map((name) => cluster.start(name)));
-      await cluster.client().put("k", "");
-      await body(cluster, simulation);
-    });
-  });
-}
+const test = simulatedTests({
+  topic: "below capacity",
+  network: { fragmentProbability: 0 },
+  prepare: (cluster) => cluster.client().put("k", ""),
+});
 
 test("no put fails when the disks take most of its timeout", async (cluster, simulation) => {
   const clerk = unordered(cluster.client("client", { timeoutMs: 1_000 }));

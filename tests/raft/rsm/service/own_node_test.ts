@@ -3,21 +3,21 @@ import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/
 import { stub } from "@std/testing/mock";
 import { Clerk, KvServer, RaftServer, replicate, ReplicatedStateMachine } from "../../../../mod.ts";
 import { ShardClerk, ShardController, ShardServer } from "../../../../kv/mod.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
 import { Journal } from "../../node/support/journal.ts";
+import { simulatedTests } from "../../../support/simulate.ts";
 import { slow } from "../../../support/slow.ts";
 
 const address = "127.0.0.1:7001";
 
-function test(name: string, body): void {
-  Deno.test(`own node: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1 });
+const test = simulatedTests({
+  topic: "own node",
+  start(simulation) {
     const process = simulation.process("n1");
     const platform = process.start();
     const start = (dataDir: string) => KvServer.start({ dataDir, platform });
-    await simulation.run(() => body({ simulation, platform, start, disk: process.disk }));
-  });
-}
+    return { simulation, platform, start, disk: process.disk };
+  },
+});
 
 for (const use of ["after a call", "before its first call", "of a node that closed at once"]) {
   slow(test)(`a client ${use} refuses the next store, and returns to its own`, async ({ simulation, start }) => {

@@ -2,8 +2,9 @@
 import { assert, assertEquals } from "@std/assert";
 import { MembersClient } from "../../../../../mod.ts";
 import { minWireVersion } from "../../../../../raft/core/version.ts";
-import { Simulation } from "../../../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../../../raft/testing/mod.ts";
 import { importOldestPeer, type ReleaseModule } from "../../../../support/oldest_peer.ts";
+import { simulate } from "../../../../support/simulate.ts";
 import { KvCluster } from "../../../../support/simulated_cluster.ts";
 import { slow } from "../../../../support/slow.ts";
 
@@ -16,16 +17,15 @@ async function withOldStore(
   test: (cluster: KvCluster, release: ReleaseModule) => Promise<void>,
 ): Promise<void> {
   const release = await importOldestPeer();
-  using simulation = new Simulation({ seed: 1 });
-  const cluster = new KvCluster(simulation, { size, timing, upgradeAfterMs: Infinity });
-  await simulation.run(async () => {
+  const start = (simulation: Simulation) => new KvCluster(simulation, { size, timing, upgradeAfterMs: Infinity });
+  await simulate({ start, limitMs: 300_000 }, async (cluster) => {
     await cluster.startAll({ release, version: 3 });
     const clerk = new release.Clerk(cluster.addresses, { ...cluster.platform("old"), timeoutMs: 60_000 });
     for (const value of ["a", "b"]) await clerk.put("k", value);
     await clerk.close();
     await cluster.stopAll();
     await test(cluster, release);
-  }, { timeoutMs: 300_000 });
+  });
 }
 
 for (const ids of [["n1"], ["n1", "n2"]]) {

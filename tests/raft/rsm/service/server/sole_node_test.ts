@@ -11,13 +11,14 @@ import {
 } from "../../../../../mod.ts";
 import type { Network } from "../../../../../raft/common/ports/network.ts";
 import { NodeClient } from "../../../../../raft/members/shared/protocol.ts";
-import { Simulation } from "../../../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../../../raft/testing/mod.ts";
 import { dial } from "../../../../../raft/wire/dial.ts";
 import { frameHeaderBytes } from "../../../../../raft/wire/frame.ts";
 import { anonymousHello, decodeHello, encodeHello } from "../../../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../../../raft/wire/limits.ts";
 import { encodeMessageFrame } from "../../../../../raft/wire/message_codec.ts";
 import { nodeKey } from "../../../../support/node_key.ts";
+import { simulatedTests } from "../../../../support/simulate.ts";
 
 const address = "127.0.0.1:7001";
 const nodeId = "n9#claimed";
@@ -79,18 +80,17 @@ async function grantedTo(simulation: Simulation, server: KvServer, machine: stri
   return granted;
 }
 
-function test(name: string, body: (simulation: Simulation, server: KvServer) => Promise<void>): void {
-  Deno.test(`sole node: ${name}`, async () => {
-    // A token's secret is really random.
-    using simulation = new Simulation({ seed: 1, guard: false });
-    await simulation.run(async () => {
-      const platform = simulation.process("n1").start();
-      await using server = await KvServer.start({ dataDir: "data", listen: address, platform, nodeKey });
-      await server.clerk().put("color", "blue");
-      await body(simulation, server);
-    });
-  });
-}
+const test = simulatedTests({
+  topic: "sole node",
+  // A token's secret is really random.
+  guard: false,
+  start: (simulation) => simulation.process("n1").start(),
+  async around(platform, body, simulation) {
+    await using server = await KvServer.start({ dataDir: "data", listen: address, platform, nodeKey });
+    await server.clerk().put("color", "blue");
+    await body(simulation, server);
+  },
+});
 
 async function addToken(simulation: Simulation): Promise<string> {
   const { network, clock, random } = simulation.process("operator").start();

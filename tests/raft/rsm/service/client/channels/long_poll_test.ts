@@ -7,8 +7,8 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import type { Clock } from "../../../../../../raft/common/ports/clock.ts";
 import { CallError } from "../../../../../../raft/rsm/service/client/contracts/call_error.ts";
 import type { Waiter, Waiting } from "../../../../../../raft/rsm/service/served_machine.ts";
-import { Simulation } from "../../../../../../raft/testing/simulation.ts";
-import { Line, type LineClient, LineCluster } from "../../line_cluster.ts";
+import { Line, LineCluster } from "../../line_cluster.ts";
+import { simulatedTests } from "../../../../../support/simulate.ts";
 import { slow } from "../../../../../support/slow.ts";
 
 /** A {@link Line} machine with long polls. A query is a word, and is answered once that word has been appended. */
@@ -45,19 +45,16 @@ class LongPollLine extends Line {
 }
 
 /** Runs a test with three nodes and a client that connects to the first node. */
-async function withNodes(
-  test: (client: LineClient, cluster: LineCluster<LongPollLine>) => Promise<void>,
-): Promise<void> {
-  using simulation = new Simulation({ seed: 1 });
-  await simulation.run(async () => {
-    const cluster = new LineCluster(simulation, {}, ({ clock }) => new LongPollLine(clock));
-    await cluster.startAll();
-    await test(cluster.client("client", { random: { next: () => 0 } }), cluster);
-  }, { timeoutMs: 300_000 });
-}
+const test = simulatedTests({
+  limitMs: 300_000,
+  start: (simulation) => new LineCluster(simulation, {}, ({ clock }) => new LongPollLine(clock)),
+  prepare: (cluster) => cluster.startAll(),
+  around: (cluster, body) => body(cluster.client("client", { random: { next: () => 0 } }), cluster),
+});
 
-Deno.test("long poll: is answered once the answer is available, even if every node restarts in the meantime", async () => {
-  await withNodes(async (client, cluster) => {
+test(
+  "long poll: is answered once the answer is available, even if every node restarts in the meantime",
+  async (client, cluster) => {
     const { simulation } = cluster;
     await client.execute("first");
     assertEquals(await client.wait("first", { waitMs: 30_000 }), "1");
@@ -72,11 +69,12 @@ Deno.test("long poll: is answered once the answer is available, even if every no
     await Promise.all(["a", "b"].map((word) => client.execute(word)));
     assertEquals(await waits, ["1", "1"]);
     assertEquals(await client.wait("nothing", { waitMs: 1_000 }), "0");
-  });
-});
+  },
+);
 
-Deno.test("long poll: if its node goes silent, it is retried on another node soon after waitMs has passed", async () => {
-  await withNodes(async (client, { simulation, machines }) => {
+test(
+  "long poll: if its node goes silent, it is retried on another node soon after waitMs has passed",
+  async (client, { simulation, machines }) => {
     await client.execute("first");
     const wait = client.wait("a", { waitMs: 5_000 });
     await simulation.sleep(200);
@@ -87,11 +85,12 @@ Deno.test("long poll: if its node goes silent, it is retried on another node soo
     assertEquals(await wait, "1");
     const tookMs = simulation.nowMs - pausedMs;
     assert(tookMs < 8_000, `${tookMs} ms`);
-  });
-});
+  },
+);
 
-slow.test("long poll: calls are not delayed while thousands of queries are waiting", async () => {
-  await withNodes(async (client, { simulation, machines }) => {
+slow(test)(
+  "long poll: calls are not delayed while thousands of queries are waiting",
+  async (client, { simulation, machines }) => {
     await client.execute("first");
     const waits = Promise.all(Array.from({ length: 5_000 }, () => client.wait("a", { waitMs: 30_000 })));
     await simulation.sleep(1_000);
@@ -101,25 +100,24 @@ slow.test("long poll: calls are not delayed while thousands of queries are waiti
     assert(simulation.nowMs - startedMs < 100);
     await client.execute("a");
     assertEquals(new Set(await waits), new Set(["1"]));
-  });
+  },
+);
+
+test("long poll: fails when it is aborted or its client is closed", async (client, { simulation }) => {
+  const aborter = new AbortController();
+  const waits = [client.wait("a", { waitMs: 30_000, signal: aborter.signal }), client.wait("a", { waitMs: 30_000 })];
+  const reasons = waits.map((wait) => assertRejects(() => wait, CallError).then(({ reason }) => reason));
+  await simulation.sleep(500);
+  aborter.abort();
+  assertEquals(await reasons[0], "aborted");
+  await client[Symbol.asyncDispose]();
+  assertEquals(await reasons[1], "closed");
+  assertEquals((await assertRejects(() => client.wait("a", { waitMs: 0 }), CallError)).reason, "closed");
 });
 
-Deno.test("long poll: fails when it is aborted or its client is closed", async () => {
-  await withNodes(async (client, { simulation }) => {
-    const aborter = new AbortController();
-    const waits = [client.wait("a", { waitMs: 30_000, signal: aborter.signal }), client.wait("a", { waitMs: 30_000 })];
-    const reasons = waits.map((wait) => assertRejects(() => wait, CallError).then(({ reason }) => reason));
-    await simulation.sleep(500);
-    aborter.abort();
-    assertEquals(await reasons[0], "aborted");
-    await client[Symbol.asyncDispose]();
-    assertEquals(await reasons[1], "closed");
-    assertEquals((await assertRejects(() => client.wait("a", { waitMs: 0 }), CallError)).reason, "closed");
-  });
-});
-
-slow.test("long poll: full nodes are each tried once, and it fails only if no reachable node holds it", async () => {
-  await withNodes(async (client, cluster) => {
+slow(test)(
+  "long poll: full nodes are each tried once, and it fails only if no reachable node holds it",
+  async (client, cluster) => {
     await client.execute("first");
     const refusals: string[] = [];
     const fill = (id: string) => cluster.machines.get(id)!.waiting.wait = () => (refusals.push(id), false);
@@ -133,5 +131,5 @@ slow.test("long poll: full nodes are each tried once, and it fails only if no re
     assertEquals(refusals.toSorted(), cluster.ids);
     cluster.kill(free);
     await refused();
-  });
-});
+  },
+);

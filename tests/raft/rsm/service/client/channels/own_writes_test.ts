@@ -1,29 +1,25 @@
 /** A stale read after a failover sees the client's own writes, but needs no majority. */
 import { assertEquals, assertLess } from "@std/assert";
-import { type Clerk, MembersClient } from "../../../../../../mod.ts";
-import { Simulation } from "../../../../../../raft/testing/mod.ts";
-import { KvCluster } from "../../../../../support/simulated_cluster.ts";
+import { MembersClient } from "../../../../../../mod.ts";
+import { simulatedTests } from "../../../../../support/simulate.ts";
 
 const stale = { consistency: "stale" } as const;
 
 /** The Clerk has written "old" and "new". n3 lacks "new", and is the only node that the Clerk still reaches. */
-function test(name: string, run: (cluster: KvCluster, clerk: Clerk) => Promise<void>): void {
-  Deno.test(`own writes: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1 });
-    const cluster = new KvCluster(simulation, { onEvent() {} });
-    await simulation.run(async () => {
-      await cluster.startAll();
-      await new MembersClient(cluster.addresses, cluster.platform("operator")).lead("n1");
-      const clerk = cluster.client("client");
-      await clerk.put("k", "old");
-      await simulation.sleep(500);
-      for (const id of ["n1", "n2"]) simulation.network.block(id, "n3");
-      await clerk.put("k", "new");
-      for (const id of ["n1", "n2"]) cluster.kill(id);
-      await run(cluster, clerk);
-    });
-  });
-}
+const test = simulatedTests({
+  topic: "own writes",
+  onEvent() {},
+  async around(cluster, body, simulation) {
+    await new MembersClient(cluster.addresses, cluster.platform("operator")).lead("n1");
+    const clerk = cluster.client("client");
+    await clerk.put("k", "old");
+    await simulation.sleep(500);
+    for (const id of ["n1", "n2"]) simulation.network.block(id, "n3");
+    await clerk.put("k", "new");
+    for (const id of ["n1", "n2"]) cluster.kill(id);
+    await body(cluster, clerk);
+  },
+});
 
 test("a read waits until a lagging follower has caught up", async (cluster, clerk) => {
   const { simulation } = cluster;

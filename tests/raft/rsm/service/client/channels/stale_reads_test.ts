@@ -2,8 +2,9 @@
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { type Clerk, MembersClient } from "../../../../../../mod.ts";
 import { HttpApi } from "../../../../../../kv/http/mod.ts";
-import { Simulation } from "../../../../../../raft/testing/mod.ts";
+import type { Simulation } from "../../../../../../raft/testing/mod.ts";
 import { FakeCluster } from "../../../../../kv/fake_cluster.ts";
+import { simulatedTests } from "../../../../../support/simulate.ts";
 import { KvCluster } from "../../../../../support/simulated_cluster.ts";
 import { slow } from "../../../../../support/slow.ts";
 
@@ -68,22 +69,20 @@ class Region {
   }
 }
 
-function test(name: string, run: (region: Region) => Promise<void>): void {
-  Deno.test(`near reads: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1 });
-    await simulation.run(async () => {
-      const region = new Region(simulation);
-      const { cluster } = region;
-      await cluster.startAll();
-      await region.put("old");
-      await cluster.start("r1", { join: cluster.addresses });
-      const { network, clock } = cluster.platform("writer");
-      await new MembersClient(cluster.addresses, { network, clock }).add("r1", cluster.address("r1"), { voter: false });
-      for (const machine of ["r1", "client"]) region.delay(machine, roundTripMs / 2);
-      await run(region);
-    }, { timeoutMs: 200_000 });
-  });
-}
+const test = simulatedTests({
+  topic: "near reads",
+  limitMs: 200_000,
+  start: (simulation) => new Region(simulation),
+  async prepare(region) {
+    const { cluster } = region;
+    await cluster.startAll();
+    await region.put("old");
+    await cluster.start("r1", { join: cluster.addresses });
+    const { network, clock } = cluster.platform("writer");
+    await new MembersClient(cluster.addresses, { network, clock }).add("r1", cluster.address("r1"), { voter: false });
+    for (const machine of ["r1", "client"]) region.delay(machine, roundTripMs / 2);
+  },
+});
 
 test("an embedded Clerk reads at its node, also after a write", async (region) => {
   for (let count = 0; count < 6; count++) {
