@@ -9,6 +9,7 @@ import { presentedToken } from "../../../../raft/rsm/service/tokens.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { numberOf } from "../../../kv/shards/in_world.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
+import { nodeKey } from "../../../support/node_key.ts";
 import { ShardedWorld } from "../../../support/sharded_world.ts";
 import { simulatedTests } from "../../../support/simulate.ts";
 import type { KvCluster } from "../../../support/simulated_cluster.ts";
@@ -121,7 +122,7 @@ slow.test("read slice: a herd of selectors of replicate() causes no election", a
   });
 });
 
-slow(test)("a waiting read is refused if its access token has been removed", async (cluster, leader) => {
+slow(test)("a waiting read is refused if its access token has been removed", { nodeKey }, async (cluster, leader) => {
   const [token, appToken] = [`admin.${"a".repeat(64)}`, `app.${"b".repeat(64)}`];
   const options = { ...cluster.platform(), token, sessions: false, sendsTokenCommands: true };
   const tokens = new ServiceClient(cluster.addresses, tokensProtocol, options);
