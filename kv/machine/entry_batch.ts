@@ -8,12 +8,12 @@ import type { SnapshotCheck } from "./snapshot_check.ts";
 import { snapshotThresholds as thresholds } from "../limits.ts";
 import { CorruptStateError } from "../state/corruption.ts";
 import { type BorrowedEntry, writeValue } from "../state/entry.ts";
-import { CborError, type CborValue } from "../../raft/common/encoding/cbor.ts";
+import { CborError } from "../../raft/common/encoding/cbor.ts";
 import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
-import { frameOf, transientFrameOf } from "../../raft/common/encoding/snapshot_frames.ts";
+import { transientFrameOf } from "../../raft/common/encoding/snapshot_frames.ts";
 
-/** Returns the item of an extra frame before the entries with these keys and expiry times, or null for none. */
-export type PreludeOf = (keys: readonly string[], times: readonly number[]) => CborValue;
+/** Returns an extra frame before the entries with these keys and expiry times, or null for none. */
+export type PreludeOf = (keys: readonly string[], times: readonly number[]) => Uint8Array | null;
 
 /** A class and not a closure, because V8 would compile a nested generator and its caller again for each snapshot. */
 export class EntryBatch {
@@ -61,7 +61,7 @@ export class EntryBatch {
     const encoded = this.#encoded.view();
     this.#check.checkFrame(encoded, keys);
     const prelude = preludeOf(keys, this.#expiryTimes);
-    const frames = prelude === null ? [] : [frameOf(writer, () => writer.value(prelude))];
+    const frames = prelude === null ? [] : [prelude];
     frames.push(transientFrameOf(writer, () => {
       writer.array(2);
       writer.integer(entriesFrame);

@@ -3,9 +3,10 @@
  *
  * @module
  */
-import { attachmentsFrame, itemsFrom, leasesFrame } from "./snapshot.ts";
+import { leaseFrames } from "./snapshot.ts";
 import type { SnapshotEntry } from "../operations/answers.ts";
-import { FrameReader } from "../../raft/common/encoding/snapshot_frames.ts";
+import { knownFromBytes } from "../../raft/common/encoding/layout.ts";
+import { FrameSplitter } from "../../raft/common/encoding/snapshot_frames.ts";
 
 /**
  * Adds `ttlMs` to the entries (key/value pairs) that have a lease. A snapshot lists the leased keys only after all
@@ -36,16 +37,12 @@ interface LeasedKey {
 }
 
 async function* leasedKeysIn(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<LeasedKey> {
-  const ttlsMs = new Map<unknown, number>();
+  const ttlsMs = new Map<number, number>();
   const found: LeasedKey[] = [];
-  const frames = new FrameReader((item) => {
-    const [kind, fields] = itemsFrom(item);
-    if (kind !== leasesFrame && kind !== attachmentsFrame) return;
-    const items = itemsFrom(fields);
-    for (let at = 0; at < items.length; at += kind === leasesFrame ? 3 : 2) {
-      if (kind === leasesFrame) ttlsMs.set(items[at], Number(items[at + 1]));
-      else found.push({ key: String(items[at]), ttlMs: ttlsMs.get(items[at + 1]) ?? 0 });
-    }
+  const frames = new FrameSplitter((bytes) => {
+    const frame = knownFromBytes(leaseFrames, bytes);
+    if (frame?.kind === "leases") { for (const { id, ttlMs } of frame.rows) ttlsMs.set(id, ttlMs); }
+    else for (const { key, lease } of frame?.rows ?? []) found.push({ key, ttlMs: ttlsMs.get(lease) ?? 0 });
   }, () => {});
   for await (const chunk of chunks) {
     frames.push(chunk);

@@ -3,22 +3,13 @@
  *
  * @module
  */
-import {
-  entriesFrame,
-  expiriesFrame,
-  expiriesFrom,
-  ForeignStateError,
-  itemsFrom,
-  lastFrame,
-  magic,
-  ttlsFrame,
-} from "./snapshot.ts";
+import { exportFrames, ForeignStateError, headerLayout, magic } from "./snapshot.ts";
 import { type OpenKvEntry, openKvEntryReader } from "../state/open_kv/snapshot_entries.ts";
 import { remainingMsOf } from "../values.ts";
 import type { SnapshotEntry } from "../operations/answers.ts";
-import type { CborValue } from "../../raft/common/encoding/cbor.ts";
-import { counterFrom, ShapeError } from "../../raft/common/encoding/fields.ts";
-import { FrameReader } from "../../raft/common/encoding/snapshot_frames.ts";
+import { ShapeError } from "../../raft/common/encoding/fields.ts";
+import { fromBytes, knownFromBytes } from "../../raft/common/encoding/layout.ts";
+import { FrameSplitter } from "../../raft/common/encoding/snapshot_frames.ts";
 
 /**
  * Streams the entries of a snapshot in key order, without building a store. Afterwards, calls `onOpenKvEntry` for each
@@ -40,8 +31,8 @@ export async function* entryBatchesIn(
 ): AsyncGenerator<SnapshotEntry[]> {
   const decoder = new EntryDecoder(hasTtls, nowMs);
   const openKvEntries: OpenKvEntry[] = [];
-  let table: FrameReader | null = null;
-  const frames = new FrameReader((item) => decoder.frame(item), (rest) => {
+  let table: FrameSplitter | null = null;
+  const frames = new FrameSplitter((bytes) => decoder.frame(bytes), (rest) => {
     table ??= openKvEntryReader((entry) => openKvEntries.push(entry));
     table.push(rest);
   });
@@ -92,18 +83,15 @@ class EntryDecoder {
     return entries;
   }
 
-  frame(item: CborValue): void {
-    const [kind, fields, timeMs] = itemsFrom(item);
-    if (!this.hasHeader && kind !== magic) throw new ForeignStateError();
+  frame(bytes: Uint8Array): void {
+    if (!this.hasHeader && fromBytes(headerLayout, bytes).magic !== magic) throw new ForeignStateError();
     this.hasHeader = true;
-    if (kind === entriesFrame) this.#entriesFrame(itemsFrom(fields));
-    else if (kind === ttlsFrame && this.#hasTtls) this.#ttlsFrame(itemsFrom(fields));
-    else if (kind === expiriesFrame && this.#hasTtls) this.#expiriesFrame(expiriesFrom(fields), Number(timeMs));
-    else if (kind === lastFrame) this.#expectedCount = counterFrom(fields, 0, "the number of keys");
-  }
-
-  #ttlsFrame(items: readonly CborValue[]): void {
-    for (let at = 0; at + 1 < items.length; at += 2) this.#ttlsMs.set(String(items[at]), Number(items[at + 1]));
+    const frame = knownFromBytes(exportFrames, bytes);
+    if (frame?.kind === "entries") this.#entriesFrame(frame.rows);
+    else if (frame?.kind === "last") this.#expectedCount = frame.keys;
+    else if (frame === null || !this.#hasTtls) return;
+    else if (frame.kind === "expiries") this.#expiriesFrame(frame.times, frame.clusterTimeMs ?? 0);
+    else for (const { key, ttlMs } of frame.rows) this.#ttlsMs.set(key, ttlMs);
   }
 
   #expiriesFrame(times: readonly number[], snapshotTimeMs: number): void {
@@ -111,13 +99,11 @@ class EntryDecoder {
     this.#remainingMs = times.map((atMs) => atMs === 0 ? 0 : remainingMsOf(atMs, nowMs));
   }
 
-  #entriesFrame(items: readonly CborValue[]): void {
+  #entriesFrame(entries: readonly SnapshotEntry[]): void {
     const hasTtls = this.#ttlsMs.size > 0 || this.#remainingMs.length > 0;
-    for (let at = 0; at + 2 < items.length; at += 3) {
-      const value = items[at + 2];
-      const kept = value instanceof Uint8Array ? value.slice() : String(value);
-      const entry = { key: String(items[at]), version: Number(items[at + 1]), value: kept };
-      const ttlMs = hasTtls ? this.#ttlsMs.get(entry.key) ?? this.#remainingMs[at / 3] ?? 0 : 0;
+    for (let at = 0; at < entries.length; at++) {
+      const entry = entries[at] as SnapshotEntry;
+      const ttlMs = hasTtls ? this.#ttlsMs.get(entry.key) ?? this.#remainingMs[at] ?? 0 : 0;
       this.#entries.push(ttlMs === 0 ? entry : { ...entry, ttlMs });
     }
     this.#ttlsMs.clear();

@@ -36,7 +36,6 @@ import {
 } from "../version.ts";
 import { type GroupId, maxShardCount, type ShardConfiguration, type ShardCopy } from "./config.ts";
 import { configurationLayout, groupLayout } from "./config_codec.ts";
-import { decodeCbor } from "../../raft/common/encoding/cbor.ts";
 import { CborReader } from "../../raft/common/encoding/cbor_reader.ts";
 import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
 import { integerFrom } from "../../raft/common/encoding/fields.ts";
@@ -44,7 +43,7 @@ import {
   boolean,
   bytes,
   type FieldLayouts,
-  fromValue,
+  fromBytes,
   inline,
   integer,
   type Layout,
@@ -245,7 +244,7 @@ export const groupCommandCodec: CommandCodec<GroupCommand> = {
   },
 
   decode(bytes) {
-    if (!isForShardAt(bytes, 0)) return fromStored(fromValue(storedCommands, decodeCbor(bytes)));
+    if (!isForShardAt(bytes, 0)) return fromStored(fromBytes(storedCommands, bytes));
     const { shard, begin } = shardAt(bytes, 0);
     return { kind: "shard", shard, command: shardProtocol.decode(bytes.subarray(begin)) };
   },

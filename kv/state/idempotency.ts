@@ -5,8 +5,7 @@
  * @module
  */
 import { idempotencyOverheadBytes, snapshotThresholds } from "../limits.ts";
-import type { CborValue } from "../../raft/common/encoding/cbor.ts";
-import { counterFrom, ShapeError } from "../../raft/common/encoding/fields.ts";
+import { ShapeError } from "../../raft/common/encoding/fields.ts";
 import { decodeLatin1 } from "../../raft/common/encoding/latin1.ts";
 import {
   fingerprintBytes,
@@ -87,36 +86,39 @@ export class IdempotencyTable {
     return this.#records.digestWith(stateDigest);
   }
 
-  /** Returns the table as it is now, for a snapshot: one list of `key, untilMs, record, …` for each frame. */
-  freeze(): Iterable<CborValue[]> {
+  /** Returns the table as it is now, for a snapshot: one list for each frame. */
+  freeze(): Iterable<StoredRecord[]> {
     return framesOf(this.#records.view());
   }
 
   /** Adds a key from a snapshot. Throws a {@link ShapeError} if the fields are invalid. */
-  load([key, untilMs, record]: readonly CborValue[]): void {
-    const isRecord = record instanceof Uint8Array && record.length >= fingerprintBytes;
-    if (!(key instanceof Uint8Array) || !isRecord) {
-      throw new ShapeError("an idempotency key of the snapshot is malformed");
-    }
+  load({ key, expiresAtMs, record }: StoredRecord): void {
+    if (record.length < fingerprintBytes) throw new ShapeError("an idempotency key of the snapshot is malformed");
     const id = decodeLatin1(key, 0, key.length);
     if (this.recall(id, "").kind !== "new") throw new ShapeError("an idempotency key occurs twice");
-    const expiryMs = counterFrom(untilMs, 1, "the expiry time of an idempotency key");
-    this.remember(id, decodeLatin1(record, 0, record.length), expiryMs);
+    this.remember(id, decodeLatin1(record, 0, record.length), expiresAtMs);
   }
 }
 
-function* framesOf(records: ReturnType<Records["view"]>): IterableIterator<CborValue[]> {
-  let fields: CborValue[] = [];
+/** An idempotency key in a snapshot. */
+export interface StoredRecord {
+  readonly key: Uint8Array;
+  readonly expiresAtMs: number;
+  readonly record: Uint8Array;
+}
+
+function* framesOf(records: ReturnType<Records["view"]>): IterableIterator<StoredRecord[]> {
+  let rows: StoredRecord[] = [];
   let bytes = 0;
   for (const [expiry] of records.range(expiries)) {
     const key = keyOfExpiry(expiry);
     const record = records.get(results + key) ?? "";
-    fields.push(Buffer.from(key, "latin1"), timeOf(expiry), Buffer.from(record, "latin1"));
+    rows.push({ key: Buffer.from(key, "latin1"), expiresAtMs: timeOf(expiry), record: Buffer.from(record, "latin1") });
     bytes += key.length + record.length;
     if (bytes < snapshotThresholds.frameBytes) continue;
-    yield fields;
-    fields = [];
+    yield rows;
+    rows = [];
     bytes = 0;
   }
-  if (fields.length > 0) yield fields;
+  if (rows.length > 0) yield rows;
 }

@@ -19,11 +19,19 @@ import {
   type TaskKind,
   taskKinds,
   taskName,
-  textFrom,
 } from "../protocol/protocol.ts";
 import type { JobPhase, JobStatus, RunningTask } from "../protocol/status.ts";
 import { type CborValue, maxItems } from "../../raft/common/encoding/cbor.ts";
-import { arrayFrom, arrayOf, integerFrom } from "../../raft/common/encoding/fields.ts";
+import {
+  checked,
+  converted,
+  fromValue,
+  list,
+  struct,
+  text,
+  toValue,
+  unsigned,
+} from "../../raft/common/encoding/layout.ts";
 import { truncate } from "../../raft/common/encoding/truncate.ts";
 import { replicatedMessages } from "../protocol/replicated_messages.ts";
 
@@ -94,30 +102,27 @@ class TaskState {
     this.worker = "";
     this.leaseUntilMs = 0;
   }
-
-  /** Encodes the task for a snapshot. */
-  toCbor(): CborValue {
-    const { attempts, worker, leaseUntilMs, winner, losses, isCounted, failed } = this;
-    return [attempts, worker, leaseUntilMs, winner, losses, Number(isCounted), [...failed]];
-  }
-
-  /** Decodes {@link toCbor}. Throws `ShapeError`. */
-  static fromCbor(value: CborValue): TaskState {
-    const items = arrayOf(value, 7, "a task");
-    const number = (position: number): number =>
-      integerFrom(items[position], 0, Number.MAX_SAFE_INTEGER, `item ${position} of a task`);
-    const failed = arrayFrom(items[6], "a task's failed attempts");
-    const task = new TaskState();
-    task.attempts = number(0);
-    task.worker = textFrom(items[1], maxNameCharacters, "a task's worker");
-    task.leaseUntilMs = number(2);
-    task.winner = number(3);
-    task.losses = number(4);
-    task.isCounted = number(5) === 1;
-    for (const attempt of failed) task.failed.push(integerFrom(attempt, 1, task.attempts, "a failed attempt"));
-    return task;
-  }
 }
+
+const taskLayout = struct<
+  Pick<TaskState, "attempts" | "worker" | "leaseUntilMs" | "winner" | "losses" | "isCounted"> & {
+    failed: readonly number[];
+  }
+>({
+  attempts: unsigned,
+  worker: checked(text, ({ length }) => length > maxNameCharacters && "the name of a task's worker is too long"),
+  leaseUntilMs: unsigned,
+  winner: unsigned,
+  losses: unsigned,
+  isCounted: converted(unsigned, Number, (stored) => stored === 1),
+  failed: list(unsigned),
+});
+
+/** The tasks of one kind in a snapshot. */
+const tasksLayout = list(checked(
+  taskLayout,
+  ({ failed, attempts }) => failed.some((one) => one < 1 || one > attempts) && "a failed attempt was never made",
+));
 
 /** Maximum number of running tasks in a status. */
 const maxShownTasks = 64;
@@ -295,7 +300,7 @@ export class JobState {
   /** Encodes the job for a snapshot. */
   toCbor(): CborValue {
     const tasks = Object.fromEntries(
-      Object.entries(this.#tasks).map(([kind, states]) => [kind, states.map((state) => state.toCbor())]),
+      Object.entries(this.#tasks).map(([kind, states]) => [kind, toValue(tasksLayout, states)]),
     );
     const { spec } = this;
     return { ...tasks, spec, failure: this.#failure, problem: this.#problem, counters: [...this.#counters] };
@@ -304,7 +309,8 @@ export class JobState {
   /** Decodes {@link toCbor}. Throws `ShapeError`. */
   static fromCbor(value: CborValue): JobState {
     const fields = new Fields(value, "a job's state");
-    const tasks = (kind: TaskKind): TaskState[] => fields.list(kind, (item) => TaskState.fromCbor(item));
+    const tasks = (kind: TaskKind): TaskState[] =>
+      fromValue(tasksLayout, fields.value(kind)).map((task) => Object.assign(new TaskState(), task));
     const job = new JobState(specFrom(fields.value("spec")), {
       map: tasks("map"),
       reduce: tasks("reduce"),

@@ -19,7 +19,7 @@ import {
   minLeaseMs,
 } from "../limits.ts";
 import type { CborValue } from "../../raft/common/encoding/cbor.ts";
-import { arrayFrom, booleanFrom, integerFrom, ShapeError } from "../../raft/common/encoding/fields.ts";
+import { integerFrom, ShapeError } from "../../raft/common/encoding/fields.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
 
 /** Reads the fields of a CBOR map by name and validates their types, because external data is not trusted. */
@@ -53,14 +53,16 @@ export class Fields {
 
   /** Returns a boolean. */
   flag(name: string): boolean {
-    return booleanFrom(this.#fields.get(name), `${name} of ${this.#what}`);
+    const value = this.#fields.get(name);
+    if (typeof value !== "boolean") throw new ShapeError(`${name} of ${this.#what} must be a boolean`);
+    return value;
   }
 
   /** Returns an array whose items are decoded by `read`. */
   list<Item>(name: string, read: (item: CborValue, what: string) => Item): Item[] {
-    return arrayFrom(this.#fields.get(name), `${name} of ${this.#what}`).map((item) =>
-      read(item, `an item of ${name}`)
-    );
+    const items = this.#fields.get(name);
+    if (!Array.isArray(items)) throw new ShapeError(`${name} of ${this.#what} must be an array`);
+    return items.map((item) => read(item, `an item of ${name}`));
   }
 
   /** Returns one of the given strings. */

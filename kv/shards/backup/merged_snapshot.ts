@@ -4,17 +4,14 @@
  *
  * @module
  */
-import { shardLayout } from "../commands.ts";
 import type { GroupId, ShardConfiguration } from "../config.ts";
-import { configurationToCbor } from "../config_codec.ts";
 import { HostedShard } from "../machine/hosted_shard.ts";
-import { contentFrame, formatVersion, headerFrom, lastFrame, magic, servingFrame } from "../machine/snapshot.ts";
+import { frameLayout, type GroupFrame, headerLayout, servedFrames } from "../machine/snapshot.ts";
 import type { LenientRestore } from "../../machine/lenient_restore.ts";
-import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
-import { arrayFrom, counterFrom, formatValue, ShapeError } from "../../../raft/common/encoding/fields.ts";
-import { fromValue } from "../../../raft/common/encoding/layout.ts";
-import { endFrame, frameOf, FrameReader } from "../../../raft/common/encoding/snapshot_frames.ts";
+import { ShapeError } from "../../../raft/common/encoding/fields.ts";
+import { fromBytes, knownFromBytes } from "../../../raft/common/encoding/layout.ts";
+import { encodeFrame, endFrame, FrameSplitter } from "../../../raft/common/encoding/snapshot_frames.ts";
 
 /** Merges the served shards of several groups into one group snapshot, in which each shard appears once. */
 export class MergedSnapshot {
@@ -25,7 +22,14 @@ export class MergedSnapshot {
 
   /** Returns the header frame. */
   begin(group: GroupId, configuration: ShardConfiguration): Uint8Array {
-    return this.#frame([magic, formatVersion, group, configurationToCbor(configuration), 0, 0]);
+    this.#frames++;
+    return encodeFrame(this.#writer, headerLayout, {
+      group,
+      configuration,
+      openTerm: 0,
+      quotaBytes: 0,
+      keepsVersions: false,
+    });
   }
 
   /** Reads a group's snapshot, and yields the frames of each served shard that has not been added yet. */
@@ -33,16 +37,15 @@ export class MergedSnapshot {
     const ready: Uint8Array[] = [];
     let isWanted = false;
     let isFirst = true;
-    const frames = new FrameReader((item) => {
-      const items = arrayFrom(item, "a snapshot frame");
-      if (isFirst) headerFrom(items);
+    const frames = new FrameSplitter((bytes) => {
+      if (isFirst) fromBytes(headerLayout, bytes);
       isFirst = false;
-      if (items[0] === servingFrame) {
-        const shard = fromValue(shardLayout, items[1]);
-        isWanted = !this.shards.has(shard);
-        this.shards.add(shard);
-      } else if (items[0] !== contentFrame) isWanted = false;
-      if (isWanted) ready.push(this.#frame(item));
+      const frame = knownFromBytes(servedFrames, bytes);
+      if (frame?.kind === "serving") {
+        isWanted = !this.shards.has(frame.shard);
+        this.shards.add(frame.shard);
+      } else if (frame === null) isWanted = false;
+      if (isWanted && frame !== null) ready.push(this.#frame(frame));
     });
     for await (const chunk of chunks) {
       frames.push(chunk);
@@ -53,12 +56,12 @@ export class MergedSnapshot {
 
   /** Returns the closing frames. */
   end(): Uint8Array[] {
-    return [this.#frame([lastFrame, this.#frames]), endFrame];
+    return [this.#frame({ kind: "last", frames: this.#frames }), endFrame];
   }
 
-  #frame(item: CborValue): Uint8Array {
+  #frame(frame: GroupFrame): Uint8Array {
     this.#frames++;
-    return frameOf(this.#writer, () => this.#writer.value(item));
+    return encodeFrame(this.#writer, frameLayout, frame);
   }
 }
 
@@ -78,14 +81,12 @@ export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promis
   let count = 0;
   let expected = -1;
   const offsets = new Map<number, number>();
-  const frames = new FrameReader((item) => {
-    const items = arrayFrom(item, "a snapshot frame");
-    if (count === 0) configuration = headerFrom(items).configuration;
-    else if (items[0] === servingFrame) offsets.set(fromValue(shardLayout, items[1]), frames.end);
-    else if (items[0] === lastFrame) expected = counterFrom(items[1], 0, "the number of frames");
-    else if (items[0] !== contentFrame) {
-      throw new ShapeError(`a frame of kind ${formatValue(items[0])} is not expected here`);
-    }
+  const frames = new FrameSplitter((bytes) => {
+    const frame = count === 0 ? null : fromBytes(frameLayout, bytes);
+    if (frame === null) configuration = fromBytes(headerLayout, bytes).configuration;
+    else if (frame.kind === "serving") offsets.set(frame.shard, frames.end);
+    else if (frame.kind === "last") expected = frame.frames;
+    else if (frame.kind !== "content") throw new ShapeError(`a frame of kind ${frame.kind} is not expected here`);
     if (expected < 0) count++;
   });
   for await (const chunk of chunks) frames.push(chunk);
@@ -106,12 +107,13 @@ export async function shardFromSnapshot(
   const restoring = hosted.restoring();
   let hasContent = false;
   let isPastContent = false;
-  const frames = new FrameReader((item) => {
-    const [kind, bytes] = arrayFrom(item, "a snapshot frame");
-    if (kind !== contentFrame) isPastContent = true;
-    if (isPastContent || !(bytes instanceof Uint8Array)) return;
-    hasContent = true;
-    restoring.push(bytes);
+  const frames = new FrameSplitter((bytes) => {
+    const frame = fromBytes(frameLayout, bytes);
+    if (frame.kind !== "content") isPastContent = true;
+    else if (!isPastContent) {
+      hasContent = true;
+      restoring.push(frame.bytes);
+    }
   });
   for await (const chunk of chunks) {
     frames.push(chunk);

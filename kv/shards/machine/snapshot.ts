@@ -25,83 +25,140 @@
  * @module
  */
 import type { KvMachineOptions } from "../../machine/machine.ts";
-import { type CopyName, frozenAtLayout, shardLayout, sourceLayout } from "../commands.ts";
-import type { GroupId, ShardConfiguration } from "../config.ts";
-import { configurationFromCbor, configurationToCbor, ownerLayout } from "../config_codec.ts";
-import { copyKey, emptyGroupState, type GroupState } from "./state.ts";
+import { type CopyName, type CopySource, frozenAtLayout, shardLayout, sourceLayout } from "../commands.ts";
+import type { GroupId } from "../config.ts";
+import { configurationLayout, ownerLayout } from "../config_codec.ts";
+import { copyKey, emptyGroupState, type GroupState, type LeavingShard } from "./state.ts";
 import { GainingShard, type OwnerChange } from "./gaining_shard.ts";
 import { HostedShard } from "./hosted_shard.ts";
-import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
-import { arrayFrom, arrayOf, counterFrom, formatValue, ShapeError } from "../../../raft/common/encoding/fields.ts";
+import { formatValue, ShapeError } from "../../../raft/common/encoding/fields.ts";
 import {
+  anyValue,
   boolean,
+  bytes,
+  checked,
+  converted,
+  fromBytes,
   fromValue,
+  inline,
+  integer,
+  type Layout,
+  list,
   nullable,
   optional,
   struct,
   toValue,
+  type Union,
+  union,
   unsigned,
 } from "../../../raft/common/encoding/layout.ts";
-import { endFrame, frameOf, FrameReader } from "../../../raft/common/encoding/snapshot_frames.ts";
+import { encodeFrame, endFrame, FrameSplitter } from "../../../raft/common/encoding/snapshot_frames.ts";
 
-export const magic = "balsa-shards";
-export const formatVersion = 4;
-export const servingFrame = 1;
-const lostFrame = 2;
-const gainingFrame = 3;
-export const contentFrame = 4;
-const obligationFrame = 5;
-export const lastFrame = 6;
-const countsMemoryFrame = 7;
-const leavingFrame = 8;
+const format = { magic: "balsa-shards", version: 4 };
 
-/** A frame's item, and the content that follows it. */
-interface Part {
-  readonly item: CborValue;
-  readonly content: Iterable<Uint8Array>;
-}
+/** What the first frame holds. */
+export type GroupHeader =
+  & { readonly group: GroupId }
+  & Pick<GroupState, "configuration" | "openTerm" | "quotaBytes" | "keepsVersions">;
+
+/** The format of the first frame. */
+export const headerLayout: Layout<GroupHeader> = converted(
+  struct({
+    format: checked(
+      inline({ magic: anyValue, version: anyValue }),
+      ({ magic, version }) =>
+        (magic !== format.magic || version !== format.version) &&
+        `this is not a shard group's snapshot, or it comes from a later version of Balsa: format ${
+          formatValue(version)
+        }`,
+    ),
+    group: unsigned,
+    configuration: nullable(configurationLayout),
+    openTerm: integer("openTerm"),
+    quotaBytes: integer("quotaBytes"),
+    keepsVersions: optional(checked(boolean, (flag) => !flag && "keepsVersions must be true or omitted"), false),
+  }),
+  (header) => ({ ...header, format }),
+  ({ format: _, ...header }) => header,
+);
+
+const gainLayout = struct({ source: nullable(sourceLayout) });
+const reassignmentLayout = struct<Omit<Extract<OwnerChange, { kind: "reassigned" }>, "kind">>({
+  frozenAt: frozenAtLayout,
+  to: ownerLayout,
+  isGradual: optional(boolean),
+});
+/** Its two forms have no code, and differ in length. */
+const changeLayout: Layout<OwnerChange> = converted(
+  anyValue,
+  (change) => change.kind === "gained" ? toValue(gainLayout, change) : toValue(reassignmentLayout, change),
+  (cbor): OwnerChange =>
+    Array.isArray(cbor) && cbor.length === 1
+      ? { kind: "gained", ...fromValue(gainLayout, cbor) }
+      : { kind: "reassigned", ...fromValue(reassignmentLayout, cbor) },
+);
+
+/** What a frame after the first holds. */
+export type GroupFrame =
+  | { readonly kind: "serving"; readonly shard: number }
+  | { readonly kind: "lost" } & LeavingShard
+  | { readonly kind: "leaving" } & LeavingShard
+  | {
+    readonly kind: "gaining";
+    readonly shard: number;
+    readonly source: CopySource;
+    readonly later: readonly OwnerChange[];
+  }
+  | { readonly kind: "content"; readonly bytes: Uint8Array }
+  | { readonly kind: "obligation"; readonly shard: number; readonly source: CopySource }
+  | { readonly kind: "last"; readonly frames: number }
+  | { readonly kind: "countsMemory" };
+
+const frameName = "a snapshot frame of kind";
+const served = { serving: [1, { shard: shardLayout }], content: [4, { bytes }] } as const;
+const copyFields = { shard: shardLayout, frozenAt: frozenAtLayout, to: ownerLayout };
+
+/** The format of the frames after the first. */
+export const frameLayout: Layout<GroupFrame> = union<GroupFrame>(frameName, "kind", {
+  ...served,
+  lost: [2, copyFields],
+  gaining: [3, { shard: shardLayout, source: sourceLayout, later: list(changeLayout) }],
+  obligation: [5, { shard: shardLayout, source: sourceLayout }],
+  last: [6, { frames: unsigned }],
+  countsMemory: [7, {}],
+  leaving: [8, copyFields],
+});
+
+/** The frames that a backup keeps. It skips all others, which a later release may change. */
+export const servedFrames: Union<Extract<GroupFrame, { kind: keyof typeof served }>> = union(frameName, "kind", served);
+
+/** A frame, and the content that follows it. */
+type Part = readonly [frame: GroupFrame, content?: Iterable<Uint8Array>];
 
 /** Returns a snapshot of the current state, as a sequence of byte arrays that are encoded lazily. */
 export function groupSlices(group: GroupId, state: Readonly<GroupState>): Iterable<Uint8Array> {
-  const { configuration } = state;
-  const header: CborValue = [
-    magic,
-    formatVersion,
-    group,
-    configuration === null ? null : configurationToCbor(configuration),
-    state.openTerm,
-    state.quotaBytes,
-    ...(state.keepsVersions ? [true] : []),
-  ];
+  const { configuration, openTerm, quotaBytes, keepsVersions } = state;
   const parts = partsOf(state);
-  return { [Symbol.iterator]: () => slicesOf(header, parts) };
+  return { [Symbol.iterator]: () => slicesOf({ group, configuration, openTerm, quotaBytes, keepsVersions }, parts) };
 }
 
+/** Copies what later commands change, because the frames are encoded later. */
 function partsOf({ serving, leaving, frozen, gaining, obligations, countsMemory }: Readonly<GroupState>): Part[] {
   const byShard = ([left]: [number, unknown], [right]: [number, unknown]): number => left - right;
   return [
-    ...(countsMemory ? [{ item: [countsMemoryFrame], content: [] }] : []),
-    ...[...serving].sort(byShard).map(([shard, hosted]): Part => ({
-      item: [servingFrame, shard],
-      content: contentOf(hosted),
-    })),
-    ...[...leaving.values()].sort(byName).map(({ shard, frozenAt, to }): Part => ({
-      item: [leavingFrame, shard, frozenAt, to],
-      content: [],
-    })),
-    ...[...frozen.values()].sort(byName).map(({ shard, frozenAt, to, hosted }): Part => ({
-      item: [lostFrame, shard, frozenAt, to],
-      content: contentOf(hosted),
-    })),
-    ...[...gaining].sort(byShard).map(([shard, copy]): Part => ({
-      item: [gainingFrame, shard, toValue(sourceLayout, copy.source), copy.later.map(changeToCbor)],
-      content: copy.chunks,
-    })),
-    ...[...obligations.values()].sort(byName).map((obligation): Part => ({
-      item: [obligationFrame, obligation.shard, toValue(sourceLayout, obligation)],
-      content: [],
-    })),
+    ...countsMemory ? [[{ kind: "countsMemory" }] as const] : [],
+    ...[...serving].sort(byShard).map(([shard, hosted]): Part => [{ kind: "serving", shard }, contentOf(hosted)]),
+    ...[...leaving.values()].sort(byName).map((copy): Part => [{ ...copy, kind: "leaving" }]),
+    ...[...frozen.values()].sort(byName).map((
+      { hosted, ...copy },
+    ): Part => [{ ...copy, kind: "lost" }, contentOf(hosted)]),
+    ...[...gaining].sort(byShard).map((
+      [shard, { source, later, chunks }],
+    ): Part => [{ kind: "gaining", shard, source, later: [...later] }, chunks]),
+    ...[...obligations.values()].sort(byName).map((
+      { shard, ...source },
+    ): Part => [{ kind: "obligation", shard, source }]),
   ];
 }
 
@@ -115,62 +172,20 @@ function byName(left: CopyName, right: CopyName): number {
   return left.shard - right.shard || left.frozenAt - right.frozenAt;
 }
 
-function* slicesOf(header: CborValue, parts: readonly Part[]): IterableIterator<Uint8Array> {
+function* slicesOf(header: GroupHeader, parts: readonly Part[]): IterableIterator<Uint8Array> {
   const writer = new CborWriter(64 * 1024);
-  let frames = 0;
-  const frame = (item: CborValue): Uint8Array => {
+  let frames = 1;
+  const encode = (frame: GroupFrame): Uint8Array => {
     frames++;
-    return frameOf(writer, () => writer.value(item));
+    return encodeFrame(writer, frameLayout, frame);
   };
-  yield frame(header);
-  for (const { item, content } of parts) {
-    yield frame(item);
-    for (const bytes of content) yield frame([contentFrame, bytes]);
+  yield encodeFrame(writer, headerLayout, header);
+  for (const [frame, content = []] of parts) {
+    yield encode(frame);
+    for (const bytes of content) yield encode({ kind: "content", bytes });
   }
-  yield frameOf(writer, () => writer.value([lastFrame, frames]));
+  yield encode({ kind: "last", frames });
   yield endFrame;
-}
-
-const copyLayout = struct({ frame: unsigned, shard: shardLayout, frozenAt: frozenAtLayout, to: ownerLayout });
-const gainLayout = struct({ source: nullable(sourceLayout) });
-const reassignmentLayout = struct<Omit<Extract<OwnerChange, { kind: "reassigned" }>, "kind">>({
-  frozenAt: frozenAtLayout,
-  to: ownerLayout,
-  isGradual: optional(boolean),
-});
-
-function changeToCbor(change: OwnerChange): CborValue {
-  return change.kind === "gained" ? toValue(gainLayout, change) : toValue(reassignmentLayout, change);
-}
-
-function changeFromCbor(cbor: CborValue): OwnerChange {
-  return arrayFrom(cbor, "a change of a shard's owner").length === 1
-    ? { kind: "gained", ...fromValue(gainLayout, cbor) }
-    : { kind: "reassigned", ...fromValue(reassignmentLayout, cbor) };
-}
-
-export function headerFrom(items: readonly CborValue[]): {
-  readonly group: CborValue | undefined;
-  readonly configuration: ShardConfiguration | null;
-  readonly openTerm: CborValue | undefined;
-  readonly quotaBytes: CborValue | undefined;
-  readonly keepsVersions: boolean;
-} {
-  const keepsVersions = items.length === 7 && items[6] === true;
-  const fields = arrayOf(keepsVersions ? items.slice(0, 6) : items, 6, "the snapshot's header");
-  const [found, version, group, configuration, openTerm, quotaBytes] = fields;
-  if (found !== magic || version !== formatVersion) {
-    throw new ShapeError(
-      `this is not a shard group's snapshot, or it comes from a later version of Balsa: format ${formatValue(version)}`,
-    );
-  }
-  return {
-    group,
-    openTerm,
-    quotaBytes,
-    keepsVersions,
-    configuration: configuration === null ? null : configurationFromCbor(configuration),
-  };
 }
 
 /** Reads a snapshot in chunks; throws {@link ShapeError} or a CborError if it is invalid. */
@@ -178,7 +193,7 @@ export class GroupSnapshotReader {
   readonly #group: GroupId;
   readonly #options: KvMachineOptions;
   readonly #state: GroupState = emptyGroupState();
-  readonly #frames = new FrameReader((item) => this.#frame(item));
+  readonly #frames = new FrameSplitter((frame) => this.#frame(frame));
   /** Receives the content of the current shard; `#finish` runs when the content is complete. */
   #content: ((bytes: Uint8Array) => void) | null = null;
   #finish: () => void = () => {};
@@ -202,75 +217,58 @@ export class GroupSnapshotReader {
     return this.#state;
   }
 
-  #frame(item: CborValue): void {
-    const items = arrayFrom(item, "a snapshot frame");
+  #frame(frame: Uint8Array): void {
     if (this.#isDone) throw new ShapeError("the snapshot has bytes after its last frame");
-    if (this.#count === 0) this.#header(items);
-    else if (items[0] === contentFrame) this.#takeContent(items);
-    else {
-      this.#finish();
-      this.#finish = () => {};
-      this.#content = null;
-      this.#part(items);
-    }
+    if (this.#count === 0) this.#header(fromBytes(headerLayout, frame));
+    else this.#part(fromBytes(frameLayout, frame));
     this.#count++;
   }
 
-  #header(items: readonly CborValue[]): void {
-    const { group, configuration, openTerm, quotaBytes, keepsVersions } = headerFrom(items);
-    if (group !== this.#group) {
-      throw new ShapeError(`this is a snapshot of group ${formatValue(group)}, not ${this.#group}`);
-    }
-    this.#state.configuration = configuration;
-    this.#state.openTerm = counterFrom(openTerm, 0, "openTerm");
-    this.#state.quotaBytes = counterFrom(quotaBytes, 0, "quotaBytes");
-    this.#state.keepsVersions = keepsVersions;
+  #header({ group, ...settings }: GroupHeader): void {
+    if (group !== this.#group) throw new ShapeError(`this is a snapshot of group ${group}, not ${this.#group}`);
+    Object.assign(this.#state, settings);
   }
 
-  #part(items: readonly CborValue[]): void {
-    switch (items[0]) {
-      case servingFrame: {
-        const shard = fromValue(shardLayout, arrayOf(items, 2, "a shard")[1]);
-        return this.#hosted((hosted) => this.#state.serving.set(shard, hosted));
-      }
-      case leavingFrame: {
-        const { frame: _, ...leaving } = fromValue(copyLayout, items);
+  #part(frame: GroupFrame): void {
+    if (frame.kind === "content") {
+      if (this.#content === null) throw new ShapeError("a content frame is invalid or belongs to no shard");
+      return this.#content(frame.bytes);
+    }
+    this.#finish();
+    this.#finish = () => {};
+    this.#content = null;
+    switch (frame.kind) {
+      case "serving":
+        return this.#hosted((hosted) => this.#state.serving.set(frame.shard, hosted));
+      case "leaving": {
+        const { kind: _, ...leaving } = frame;
         if (!this.#state.serving.has(leaving.shard)) throw new ShapeError(`leaving shard ${leaving.shard} is missing`);
         this.#state.leaving.set(leaving.shard, leaving);
         return;
       }
-      case lostFrame: {
-        const { frame: _, ...copy } = fromValue(copyLayout, items);
+      case "lost": {
+        const { kind: _, ...copy } = frame;
         return this.#hosted((hosted) => this.#state.frozen.set(copyKey(copy), { ...copy, hosted }));
       }
-      case gainingFrame: {
-        const [, shard, source, later] = arrayOf(items, 4, "a gained shard");
-        const changes = arrayFrom(later, "later changes").map(changeFromCbor);
-        const copy = new GainingShard(fromValue(sourceLayout, source), changes, this.#options);
-        this.#state.gaining.set(fromValue(shardLayout, shard), copy);
+      case "gaining": {
+        const copy = new GainingShard(frame.source, [...frame.later], this.#options);
+        this.#state.gaining.set(frame.shard, copy);
         this.#content = (bytes) => copy.load(bytes.slice());
         return;
       }
-      case obligationFrame: {
-        const [, shard, source] = arrayOf(items, 3, "a copy to be dropped");
-        const obligation = { shard: fromValue(shardLayout, shard), ...fromValue(sourceLayout, source) };
+      case "obligation": {
+        const obligation = { shard: frame.shard, ...frame.source };
         this.#state.obligations.set(copyKey(obligation), obligation);
         return;
       }
-      case countsMemoryFrame:
-        arrayOf(items, 1, "the quota's setting");
+      case "countsMemory":
         this.#state.countsMemory = true;
         return;
-      case lastFrame: {
-        const [, frames] = arrayOf(items, 2, "the snapshot's last frame");
-        if (frames !== this.#count) {
-          throw new ShapeError(`the snapshot should have ${formatValue(frames)} frames, but it has ${this.#count}`);
+      case "last":
+        if (frame.frames !== this.#count) {
+          throw new ShapeError(`the snapshot should have ${frame.frames} frames, but it has ${this.#count}`);
         }
         this.#isDone = true;
-        return;
-      }
-      default:
-        throw new ShapeError(`a snapshot frame of kind ${formatValue(items[0])} is unknown`);
     }
   }
 
@@ -287,13 +285,5 @@ export class GroupSnapshotReader {
       if (hasContent) restoring.end();
       keep(hosted);
     };
-  }
-
-  #takeContent(items: readonly CborValue[]): void {
-    const [, bytes] = arrayOf(items, 2, "content");
-    if (!(bytes instanceof Uint8Array) || this.#content === null) {
-      throw new ShapeError("a content frame is invalid or belongs to no shard");
-    }
-    this.#content(bytes);
   }
 }

@@ -2,9 +2,18 @@
  * Declares a CBOR format once, as a table of fields. Both the writer and the reader are derived from the table, so they
  * cannot disagree about the order or the number of fields.
  *
+ * There are two ways to declare a format. What a user's call carries is a `Shape` (`shape.ts`), which also validates the
+ * caller's arguments and finds their keys. Everything else is a {@link Layout}. Only these use the reader, the writer or
+ * CBOR values directly:
+ *
+ * - What runs for each request, log entry or stored key, where a table costs too much: the envelopes of requests and
+ *   replies, log entries, and the keys and sessions in snapshots. They also keep or borrow parts of their input.
+ * - Maps and values without fixed fields: a node's status, MapReduce's messages, and the state of `replicate()`.
+ * - The `legacy_*` readers, which must accept damaged or unknown data.
+ *
  * @module
  */
-import { CborError, type CborValue, encodeCbor } from "./cbor.ts";
+import { CborError, type CborValue, decodeCbor, encodeCbor } from "./cbor.ts";
 import { CborReader } from "./cbor_reader.ts";
 import { CborWriter } from "./cbor_writer.ts";
 import { maxCounter, ShapeError } from "./fields.ts";
@@ -36,13 +45,15 @@ export type FieldLayouts<Item> = { readonly [Name in keyof Item]-?: Layout<Item[
 
 export const text: Layout<string> = { write: (to, item) => to.text(item), read: (from) => from.text() };
 export const unsigned: Layout<number> = { write: (to, item) => to.integer(item), read: (from) => from.unsigned() };
+const signed: Layout<number> = { write: (to, item) => to.integer(item), read: (from) => from.integer() };
 export const boolean: Layout<boolean> = { write: (to, item) => to.boolean(item), read: (from) => from.boolean() };
 export const bytes: Layout<Uint8Array> = { write: (to, item) => to.bytes(item), read: (from) => from.bytes() };
 export const anyValue: Layout<CborValue> = { write: (to, item) => to.value(item), read: (from) => from.value() };
 
-/** An integer from `min` to `max`, both at least 0. `name` is for error messages. */
+/** An integer from `min` to `max`. `name` is for error messages. */
 export function integer(name: string, min = 0, max: number = maxCounter): Layout<number> {
-  return checked(unsigned, (item) => (item < min || item > max) && `${name} must be an integer from ${min} to ${max}`);
+  const of = min < 0 ? signed : unsigned;
+  return checked(of, (item) => (item < min || item > max) && `${name} must be an integer from ${min} to ${max}`);
 }
 
 /**
@@ -71,6 +82,24 @@ export function list<Item>(of: Layout<Item>): Layout<readonly Item[]> {
     read(from) {
       const items: Item[] = [];
       for (let left = from.array(); left > 0; left--) items.push(of.read(from));
+      return items;
+    },
+  };
+}
+
+/** A list of objects whose fields all lie in one array: `[a, b, a, b, …]`. */
+export function flatList<Item>(fields: FieldLayouts<Item>): Layout<readonly Item[]> {
+  const row = inline(fields);
+  return {
+    write(to, items) {
+      to.array(row.width * items.length);
+      for (const item of items) row.write(to, item);
+    },
+    read(from) {
+      const count = from.array();
+      if (count % row.width !== 0) throw new CborError(`${count} items do not form groups of ${row.width}`);
+      const items: Item[] = [];
+      for (let left = count; left > 0; left -= row.width) items.push(row.read(from));
       return items;
     },
   };
@@ -136,24 +165,41 @@ export function inline<Item>(fields: FieldLayouts<Item>, start = (): object => (
   };
 }
 
+interface ArrayOptions {
+  /** Whether a later release may append fields, which the reader then skips. */
+  readonly isExtensible?: boolean;
+}
+
 /** An object, as an array of its fields. */
-export function struct<Item>(fields: FieldLayouts<Item>): Layout<Item> {
+export function struct<Item>(fields: FieldLayouts<Item>, { isExtensible = false }: ArrayOptions = {}): Layout<Item> {
   const body = inline(fields);
   return {
     write(to, item) {
       to.array(body.widthOf(item));
       body.write(to, item);
     },
-    read: (from) => readBody(from, body, from.array(), 0, "an array"),
+    read: (from) => readBody(from, body, from.array(), 0, "an array", isExtensible),
   };
 }
 
 /** Reads the fields in an array of `count` items, of which `others` are not fields. */
-function readBody<Item>(from: CborReader, body: Inline<Item>, count: number, others: number, name: string): Item {
+function readBody<Item>(
+  from: CborReader,
+  body: Inline<Item>,
+  count: number,
+  others: number,
+  name: string,
+  isExtensible: boolean,
+): Item {
   const min = body.width + others;
   const max = body.maxWidth + others;
   if (count >= min && count <= max) return body.read(from, count - others);
-  throw new CborError(`${name} must have ${min === max ? min : `${min} to ${max}`} items, found ${count}`);
+  if (count < min || !isExtensible) {
+    throw new CborError(`${name} must have ${min === max ? min : `${min} to ${max}`} items, found ${count}`);
+  }
+  const item = body.read(from, body.maxWidth);
+  for (let left = count - max; left > 0; left--) from.skip();
+  return item;
 }
 
 /** Writes `[code, field, …]`. The array has `extra` more items, which the caller writes. */
@@ -167,6 +213,12 @@ type Variants<Item extends Record<Tag, string>, Tag extends string> = {
   readonly [One in Item as One[Tag]]: readonly [code: number, fields: FieldLayouts<Omit<One, Tag>>];
 };
 
+/** The layout of a {@link union}. */
+export interface Union<Item> extends Layout<Item> {
+  /** Whether a variant has this code. */
+  has(code: number): boolean;
+}
+
 /**
  * A tagged union, as `[code, field, …]`. `tag` is the property that names the variant. With `hasChecksum`, the array
  * has one more item, which the caller writes and reads.
@@ -175,8 +227,8 @@ export function union<Item extends Record<Tag, string>, Tag extends string = "ki
   name: string,
   tag: Tag,
   variants: Variants<Item, Tag>,
-  { hasChecksum = false }: { readonly hasChecksum?: boolean } = {},
-): Layout<Item> & { has(code: number): boolean } {
+  { hasChecksum = false, isExtensible = false }: ArrayOptions & { readonly hasChecksum?: boolean } = {},
+): Union<Item> {
   const extra = hasChecksum ? 1 : 0;
   const rows = Object.entries(variants as object as Record<string, readonly [number, FieldLayouts<Item>]>).map((
     [kind, [code, fields]],
@@ -195,7 +247,7 @@ export function union<Item extends Record<Tag, string>, Tag extends string = "ki
       const count = from.array();
       const code = from.unsigned();
       const row = byCode.get(code);
-      if (row !== undefined) return readBody(from, row.body, count, 1 + extra, row.label);
+      if (row !== undefined) return readBody(from, row.body, count, 1 + extra, row.label, isExtensible);
       throw new CborError(`${name} ${code} is unknown; it may come from a later version of Balsa`);
     },
   };
@@ -221,6 +273,25 @@ export function decode<Item>(layout: Layout<Item>, input: Uint8Array): Item {
   const item = layout.read(reader);
   reader.end();
   return item;
+}
+
+/** Like {@link decode}, but if `input` is well-formed CBOR, a mismatch is a {@link ShapeError}. */
+export function fromBytes<Item>(layout: Layout<Item>, input: Uint8Array): Item {
+  try {
+    return decode(layout, input);
+  } catch (cause) {
+    if (!(cause instanceof CborError)) throw cause;
+    decodeCbor(input); // Throws if the input is not well-formed.
+    throw new ShapeError(cause.message, { cause });
+  }
+}
+
+/** Like {@link fromBytes}, but returns null for an array that does not begin with the code of a variant. */
+export function knownFromBytes<Item>(variants: Union<Item>, input: Uint8Array): Item | null {
+  const reader = new CborReader(input);
+  const isOther = reader.isAtArray() &&
+    !(reader.array() > 0 && reader.isAtUnsigned() && variants.has(reader.unsigned()));
+  return isOther ? null : fromBytes(variants, input);
 }
 
 /** Returns `item` as a CBOR value, for use inside other values. The limit on a value's items is not checked here. */

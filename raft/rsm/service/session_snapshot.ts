@@ -19,11 +19,12 @@ import { CborReader } from "../../common/encoding/cbor_reader.ts";
 import type { CborValue } from "../../common/encoding/cbor_value.ts";
 import { CborWriter } from "../../common/encoding/cbor_writer.ts";
 import { integerFrom, maxCounter, ShapeError } from "../../common/encoding/fields.ts";
+import { fromValue, integer, optional, struct, text, unsigned } from "../../common/encoding/layout.ts";
 import type { Shape } from "../../common/encoding/shape.ts";
-import { endFrame, frameOf, FrameReader } from "../../common/encoding/snapshot_frames.ts";
+import { encodeFrame, endFrame, frameOf, FrameReader } from "../../common/encoding/snapshot_frames.ts";
 import { defineThresholds } from "../../common/hooks/thresholds.ts";
 import { type FrozenSessions, maxOutstanding, type SessionTable } from "./session_table.ts";
-import { TokenTable } from "./tokens.ts";
+import { tokensLayout, TokenTable } from "./tokens.ts";
 
 const magic = "balsa-sessions";
 const formatVersion = 1;
@@ -40,17 +41,22 @@ const thresholds = defineThresholds("sessionSnapshot", {
   frameBytes: { normal: 32 * 1024, tiny: 8 },
 });
 
+const headLayout = struct({
+  magic: text,
+  version: unsigned,
+  sequence: integer("the sequence number"),
+  clusterTimeMs: unsigned,
+  count: integer("the number of sessions"),
+  tokens: optional(tokensLayout),
+  lastId: optional(unsigned, 0),
+}, { isExtensible: true });
+
 /** Returns the first frame of a snapshot. */
-export function headFrame({ sequence, clusterTimeMs, count, tokens: table, lastId }: SnapshotHead): Uint8Array {
-  const tokens = table.toCbor();
+export function headFrame(head: SnapshotHead): Uint8Array {
   // Use the oldest format that can hold the state, so that earlier releases can read the snapshot if possible.
-  const [version, more] = lastId > 0
-    ? [changesFormat, [tokens, lastId]]
-    : tokens.length > 0
-    ? [tokensVersion, [tokens]]
-    : [formatVersion, []];
-  const writer = new CborWriter();
-  return frameOf(writer, () => writer.value([magic, version, sequence, clusterTimeMs, count, ...more]));
+  const version = head.lastId > 0 ? changesFormat : head.tokens.size > 0 ? tokensVersion : formatVersion;
+  const tokens = version === formatVersion ? undefined : head.tokens.tokens;
+  return encodeFrame(new CborWriter(), headLayout, { ...head, magic, version, tokens });
 }
 
 /** Returns the inner machine's part of a snapshot. */
@@ -164,18 +170,13 @@ export interface SnapshotHead {
 
 /** Decodes the first frame. Throws a {@link ShapeError}. */
 export function headFrom(fields: readonly CborValue[]): SnapshotHead {
-  const [found, version, sequence, clusterTimeMs, count, tokens, lastId = 0] = fields;
+  const [found, version] = fields;
   const isKnownFormat = version === formatVersion || version === tokensVersion || version === changesFormat;
   if (found !== magic || !isKnownFormat) {
     throw new ShapeError("this is not a snapshot of a served machine, or it is from another version of Balsa");
   }
-  return {
-    sequence: integerFrom(sequence, 0, maxCounter, "the sequence number"),
-    clusterTimeMs: integerFrom(clusterTimeMs, 0, Number.MAX_SAFE_INTEGER, "clusterTimeMs"),
-    count: integerFrom(count, 0, maxCounter, "the number of sessions"),
-    tokens: TokenTable.fromCbor(tokens),
-    lastId: integerFrom(lastId, 0, Number.MAX_SAFE_INTEGER, "the id of the last entry"),
-  };
+  const { sequence, clusterTimeMs, count, tokens, lastId } = fromValue(headLayout, fields);
+  return { sequence, clusterTimeMs, count, tokens: new TokenTable(tokens), lastId };
 }
 
 /** Builds a session table from the session frames of a snapshot. Both methods throw on invalid data. */

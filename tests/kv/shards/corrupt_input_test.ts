@@ -60,7 +60,7 @@ Deno.test("group snapshot: a wrong header, and unknown, misplaced or missing fra
     [[header, [last, 2]], "should have 2 frames, but it has 1"],
     [[header, [99], [last, 2]], "kind 99 is unknown"],
     [[header, [content, Uint8Array.of(1)], [last, 2]], "a content frame is invalid"],
-    [[header, [serving, 0], [content, "text"], [last, 3]], "a content frame is invalid"],
+    [[header, [serving, 0], [content, "text"], [last, 3]], "a byte string expected"],
   ];
   for (const [items, text] of cases) assertThrows(() => read(items), ShapeError, text);
 });
@@ -74,7 +74,7 @@ Deno.test("backup: the snapshot must contain every shard, and nothing else", asy
   const index = (...items: CborValue[]) => indexOfSnapshot(streamOf(...framesOf(header, ...items), endFrame));
   assertEquals((await index([serving, 0], [serving, 1], [last, 3])).offsets.size, 2);
   await assertRejects(() => index([serving, 0], [last, 2]), ShapeError, "lacks shard 1");
-  await assertRejects(() => index([obligation, 0, [2, 1, 1]]), ShapeError, "kind 5 is not expected here");
+  await assertRejects(() => index([obligation, 0, [2, 1, 1]]), ShapeError, "kind obligation is not expected here");
 });
 
 Deno.test("backup: a backup of an ordinary cluster, or with an unreadable state, cannot be used", async () => {

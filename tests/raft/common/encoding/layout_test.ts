@@ -9,9 +9,11 @@ import {
   converted,
   decode,
   encode,
+  flatList,
   fromValue,
   inline,
   integer,
+  knownFromBytes,
   type Layout,
   list,
   nullable,
@@ -87,4 +89,29 @@ Deno.test("checks reject decoded items, and conversions apply in both directions
 Deno.test("toValue builds values beyond the item limit, so that callers can measure them", () => {
   const rows = [0, 1].map(() => new Array<number>(maxItems / 2).fill(1));
   assertEquals(toValue(list(list(unsigned)), rows), rows);
+});
+
+Deno.test("layout: a flat list holds whole rows", () => {
+  const rows = flatList({ name: text, by: integer("by", -9, 9) });
+  const items = [{ name: "a", by: -9 }, { name: "b", by: 2 }];
+  assertEquals(toValue(rows, items), ["a", -9, "b", 2]);
+  assertEquals(fromValue(rows, ["a", -9, "b", 2]), items);
+  assertThrows(() => fromValue(rows, ["a", 1, "b"]), ShapeError, "groups of 2");
+  assertThrows(() => fromValue(rows, ["a", -10]), ShapeError, "from -9 to 9");
+});
+
+Deno.test("layout: only an extensible array may have more items, and none may have fewer", () => {
+  const fields = { name: text, size: optional(unsigned) };
+  const extensible = list(struct(fields, { isExtensible: true }));
+  assertEquals(fromValue(extensible, [["a", 1, ["later"], 2], ["b"]]), [{ name: "a", size: 1 }, { name: "b" }]);
+  assertThrows(() => fromValue(extensible, [[]]), ShapeError, "found 0");
+  assertThrows(() => fromValue(struct(fields), ["a", 1, 2]), ShapeError, "found 3");
+});
+
+Deno.test("layout: bytes that are no CBOR differ from a mismatch, and from an unknown variant", () => {
+  const variants = union<{ kind: "one"; name: string }>("item", "kind", { one: [1, { name: text }] });
+  assertEquals(knownFromBytes(variants, encodeCbor([1, "a"])), { kind: "one", name: "a" });
+  for (const other of [[], [2, "a"], ["header"]]) assertEquals(knownFromBytes(variants, encodeCbor(other)), null);
+  for (const wrong of [[1, 2], "a"]) assertThrows(() => knownFromBytes(variants, encodeCbor(wrong)), ShapeError);
+  assertThrows(() => knownFromBytes(variants, encodeCbor([1, "ab"]).subarray(0, -1)), CborError);
 });

@@ -1,6 +1,7 @@
 /** Access tokens in the state: validation, lookup and snapshots. */
 import { assertEquals, assertNotEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
+import { fromValue } from "../../../../raft/common/encoding/layout.ts";
 import { Sessions } from "../../../../raft/rsm/service/server/sessions.ts";
 import {
   exposureProblem,
@@ -8,6 +9,7 @@ import {
   presentedToken,
   type Token,
   type TokenCommand,
+  tokensLayout,
   TokenTable,
 } from "../../../../raft/rsm/service/tokens.ts";
 import { Line } from "./line_cluster.ts";
@@ -69,7 +71,7 @@ Deno.test("tokens: a lookup needs both name and secret, and the secret is not st
   for (const text of ["ops.", "ops", "reader.secret", ".secret", "", "ops.secre", "ops.SECRET"]) {
     assertEquals(table.find(presentedToken(text)), null, text);
   }
-  assertEquals(JSON.stringify(table.toCbor()).includes("secret"), false);
+  assertEquals(JSON.stringify(table.tokens).includes("secret"), false);
 });
 
 Deno.test("tokens: a snapshot contains the tokens, and uses the older format if there are no tokens", async () => {
@@ -80,14 +82,14 @@ Deno.test("tokens: a snapshot contains the tokens, and uses the older format if 
   const chunks = [...machine.slices()];
   const restored = new Sessions(new Line());
   await restored.restore(ReadableStream.from(chunks));
-  assertEquals(restored.tokens.toCbor(), machine.tokens.toCbor());
+  assertEquals(restored.tokens.tokens, machine.tokens.tokens);
   assertEquals(restored.tokens.find(presentedToken("reader.secret"))?.prefix, "a/");
   assertNotEquals(chunks[0], before);
   machine.apply({ kind: "tokens", commands: [{ kind: "remove", name: "reader" }] }, context);
   machine.apply({ kind: "tokens", commands: [{ kind: "remove", name: "ops" }] }, context);
   assertEquals([...machine.slices()][0]?.slice(0, 20), before?.slice(0, 20));
   for (const cbor of [["ops"], [["ops", "7f", true, true, true, null]]]) {
-    assertThrows(() => TokenTable.fromCbor(cbor), ShapeError);
+    assertThrows(() => fromValue(tokensLayout, cbor), ShapeError);
   }
 });
 
