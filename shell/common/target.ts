@@ -6,8 +6,8 @@
 import type { TlsOptions } from "../../mod.ts";
 import type { InternalClerkOptions } from "../../kv/internal.ts";
 import {
+  cleartextProblem,
   defaultAddress,
-  exposureProblem,
   readServers,
   readTls,
   realClock,
@@ -82,7 +82,7 @@ export function readIdentity(
   const token = trimToken(text);
   const formProblem = tokenFormProblem(token);
   if (formProblem !== null) throw new UsageError(`Cannot use the token: ${formProblem}`);
-  const problem = exposureProblem(servers, tls);
+  const problem = cleartextProblem(servers, tls);
   if (problem === null) return { tls, token };
   throw new UsageError(`Cannot send the token: ${problem}; add --tls-cert, --tls-key and --tls-ca`);
 }

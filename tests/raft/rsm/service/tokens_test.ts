@@ -4,7 +4,7 @@ import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
 import { fromValue } from "../../../../raft/common/encoding/layout.ts";
 import { Sessions } from "../../../../raft/rsm/service/server/sessions.ts";
 import {
-  exposureProblem,
+  cleartextProblem,
   maxTokens,
   presentedToken,
   type Token,
@@ -95,7 +95,7 @@ Deno.test("tokens: a snapshot contains the tokens, and uses the older format if 
 
 Deno.test("tokens: sending a token to another machine requires TLS", () => {
   const tls = { cert: "c", key: "k", ca: "a" };
-  assertEquals(exposureProblem(["127.0.0.1:1", "localhost:1", "[::1]:1"], undefined), null);
-  assertEquals(exposureProblem(["10.0.0.1:1"], tls), null);
-  assertStringIncludes(exposureProblem(["127.0.0.1:1", "10.0.0.1:7"], undefined) ?? "", "on its way to 10.0.0.1:7");
+  assertEquals(cleartextProblem(["127.0.0.1:1", "localhost:1", "[::1]:1"], undefined), null);
+  assertEquals(cleartextProblem(["10.0.0.1:1"], tls), null);
+  assertStringIncludes(cleartextProblem(["127.0.0.1:1", "10.0.0.1:7"], undefined) ?? "", "on its way to 10.0.0.1:7");
 });
