@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { coreOf } from "../client/core.ts";
 import type { Call } from "./call.ts";
 import { countGuard, type Handle } from "./handle.ts";
 import type { Range } from "./ranges.ts";
@@ -74,7 +75,7 @@ export class ReadSet {
   async #checkByRead(seen: readonly Seen[]): Promise<boolean | null> {
     const call = this.#call;
     const keys = keysOf(seen);
-    const maySpanShards = "countShardsWith" in call.clerk && new Set(keys.map((key) => tagOf(key))).size > 1;
+    const maySpanShards = coreOf(call.clerk).isSharded && new Set(keys.map((key) => tagOf(key))).size > 1;
     if (keys.length > maxManyKeys || maySpanShards) return null;
     try {
       return changedKeyOf(seen, await call.clerk.getMany(keys, call.limits())) === undefined;
