@@ -1,5 +1,6 @@
 /**
- * The body of a response with server-sent events, which a watch feeds. `watch.ts` and `event_stream.ts` word the events.
+ * The body of a response with server-sent events, which a watch feeds. `watch.ts` and `event_stream.ts` format the
+ * events.
  *
  * Invariants:
  * 1. **The client sets the pace.** The stream asks for an event only when the client has read the previous one. So it
@@ -92,7 +93,7 @@ export class EventBody {
     }, { highWaterMark: 0 });
   }
 
-  /** Begins to look out for the stream's end. It is idempotent. */
+  /** Starts the timers and listeners that end the stream. It is idempotent. */
   start(): void {
     if (this.#startedMs !== null) return;
     const { clerk, stop } = this.#source;

@@ -32,7 +32,7 @@ export class Slots {
     return this.#change.promise;
   }
 
-  /** Makes those who wait check their conditions again. */
+  /** Wakes all waiters. */
   notify(): void {
     this.#change?.resolve();
     this.#change = null;
