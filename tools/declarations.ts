@@ -7,7 +7,7 @@ import * as fs from "node:fs";
 import { dirname, join, relative } from "node:path";
 // TypeScript 7 has no compiler API. This import comes first, so that rollup-plugin-dts gets this version as its peer.
 import ts from "npm:typescript@6.0.3";
-import { rollup } from "npm:rollup@4.71.1";
+import { rollup, type RollupBuild } from "npm:rollup@4.71.1";
 import { dts } from "npm:rollup-plugin-dts@6.5.1";
 import { rootPath } from "./targets.ts";
 
@@ -52,6 +52,11 @@ function declarationsOf(program: ts.Program, path: string): string {
   throw new Error(`Cannot declare the types of ${path}: ${ts.flattenDiagnosticMessageText(problem.messageText, "\n")}`);
 }
 
+/** Links files of declarations, given by the names of their outputs, and drops what their exports do not need. */
+export function bundleDeclarations(input: Record<string, string>): Promise<RollupBuild> {
+  return rollup({ input, plugins: [dts()], external: /^node:/, logLevel: "silent" });
+}
+
 /** Returns the names that a module exports at run time. */
 function valuesOf(program: ts.Program, path: string): string[] {
   const checker = program.getTypeChecker();
@@ -78,7 +83,7 @@ export async function writeDeclarations(entryPoints: readonly string[], target: 
     const input = Object.fromEntries(
       entryPoints.map((path) => [path.replace(/\.ts$/, ""), join(work, declarationPath(path))]),
     );
-    const bundle = await rollup({ input, plugins: [dts()], external: /^node:/, logLevel: "silent" });
+    const bundle = await bundleDeclarations(input);
     await bundle.write({
       dir: target,
       preserveModules: true,

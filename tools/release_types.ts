@@ -4,9 +4,7 @@
  * @module
  */
 import { join } from "node:path";
-import { rollup } from "npm:rollup@4.71.1";
-import { dts } from "npm:rollup-plugin-dts@6.5.1";
-import { declarationPath, withTypeMarks } from "./declarations.ts";
+import { bundleDeclarations, declarationPath, withTypeMarks } from "./declarations.ts";
 import { declareTypes } from "./npm.ts";
 import { chunkPrefix, isInJsSet, type Module } from "./release_modules.ts";
 
@@ -19,7 +17,7 @@ async function bundleTypes(modules: readonly Module[]): Promise<Map<string, stri
   try {
     await declareTypes(work);
     const input = Object.fromEntries(modules.map(({ name, path }) => [name, join(work, declarationPath(path))]));
-    const bundle = await rollup({ input, plugins: [dts()], external: /^node:/, logLevel: "silent" });
+    const bundle = await bundleDeclarations(input);
     const { output } = await bundle.generate({
       format: "es",
       chunkFileNames: "[name].d.ts",
