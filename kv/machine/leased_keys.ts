@@ -41,8 +41,8 @@ async function* leasedKeysIn(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<
   const found: LeasedKey[] = [];
   const frames = new FrameSplitter((bytes) => {
     const frame = knownFromBytes(leaseFrames, bytes);
-    if (frame?.kind === "leases") { for (const { id, ttlMs } of frame.rows) ttlsMs.set(id, ttlMs); }
-    else for (const { key, lease } of frame?.rows ?? []) found.push({ key, ttlMs: ttlsMs.get(lease) ?? 0 });
+    if (frame?.kind === "leases") frame.rows.forEach(({ id, ttlMs }) => ttlsMs.set(id, ttlMs));
+    else frame?.rows.forEach(({ key, lease }) => found.push({ key, ttlMs: ttlsMs.get(lease) ?? 0 }));
   }, () => {});
   for await (const chunk of chunks) {
     frames.push(chunk);

@@ -251,7 +251,7 @@ export class GroupSnapshotReader {
         return this.#hosted((hosted) => this.#state.frozen.set(copyKey(copy), { ...copy, hosted }));
       }
       case "gaining": {
-        const copy = new GainingShard(frame.source, [...frame.later], this.#options);
+        const copy = new GainingShard(frame.source, frame.later, this.#options);
         this.#state.gaining.set(frame.shard, copy);
         this.#content = (bytes) => copy.load(bytes.slice());
         return;
