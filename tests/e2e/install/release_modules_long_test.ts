@@ -41,7 +41,7 @@ function programFor(host: string, extension: string): string {
 
     const users = collection(clerk, "users", { schema: typed<{ age: number }>(), unique: { age: ["age"] } });
     await users.insert({ id: "ada", age: 36 });
-    const refusal = await users.insert({ age: NaN }).catch((error) => error);
+    const refusal = await Promise.try(() => collection({} as Clerk, "users")).catch((error) => error);
     console.log((await users.getBy("age", 36))?.id, refusal instanceof ClerkError);
 
     // @ts-expect-error: the types are not empty
