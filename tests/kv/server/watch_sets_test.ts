@@ -1,6 +1,6 @@
 /** How a node holds the watches that share a client's poll. */
 import { assert, assertEquals, assertLessOrEqual, assertRejects } from "@std/assert";
-import type { Watch } from "../../../kv/client/watches/watch.ts";
+import { progressOf, type Watch } from "../../../kv/client/watches/watch.ts";
 import { maxWaitingWatches, maxWatchSetEdits } from "../../../kv/limits.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
@@ -34,7 +34,7 @@ test("the poll that adds a watch already advances its position", async (cluster,
   void nextValue(watch);
   await cluster.client().put("other", "");
   await simulation.sleep(5_100);
-  assertEquals(watch.progress.index, await cluster.client().watch({ key: "a" }).started);
+  assertEquals(progressOf(watch).index, await cluster.client().watch({ key: "a" }).started);
 });
 
 slow(test)("a lost answer causes no gap, although the next one reports progress", {
