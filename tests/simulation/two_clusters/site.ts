@@ -91,6 +91,8 @@ export class Site {
     this.kill(id);
     const platform = this.#simulation.process(this.machine(id)).start();
     const network: Network = {
+      // Otherwise a node draws its nonces from the real generator, which the simulation's guard rejects.
+      isSimulated: true,
       connect: (address, options) => platform.network.connect(this.route(address), options),
       listen: async (address, ...rest) => {
         const listener = await platform.network.listen(this.route(address), ...rest);
