@@ -96,6 +96,17 @@ Deno.test("sharded queue: without a hash tag in the name or the store, the error
     await assertRejects(() => clerk.queue("{mails}").add(0), ClerkError, "created without hash tags");
   }));
 
+Deno.test("sharded queue: in a store without hash tags, each of many concurrent adds fails, and writes nothing", () =>
+  inWorld({ groups: [1], servers: 1 }, async (world) => {
+    await world.controller().join(world.groups(1));
+    const clerk = world.clerk();
+    const queue = clerk.queue("{mails}");
+    // The keys of some of these jobs share a shard by chance.
+    const adds = numbers(100).map((at) => queue.add(at, { id: `job${at}` }));
+    await Promise.all(adds.map((add) => assertRejects(() => add, ClerkError, "created without hash tags")));
+    assertEquals(await clerk.count(), 0);
+  }));
+
 Deno.test("queue: closing a server without a port ends its worker, although calls are in flight", async () => {
   const server = await KvServer.inMemory();
   await using clerk = server.clerk();
