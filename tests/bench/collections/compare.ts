@@ -5,6 +5,7 @@
  * @module
  */
 import { type Clerk, KvServer } from "../../../mod.ts";
+import { coreOf } from "../../../kv/client/core.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 import { inTurns, measureAtOnce } from "../measure.ts";
 import { type Loader, openBalsa, openKvdex, openSqlite, type Store } from "./stores.ts";
@@ -57,14 +58,17 @@ async function filled(store: Store): Promise<Subject> {
 /** Returns the number of requests in a second call. The first one may declare the collection. */
 async function roundTripsOf(clerk: Clerk, subject: Subject, call: Call): Promise<number> {
   let requests = 0;
-  const counting = new Proxy(clerk, {
-    get(target, name) {
-      const member = Reflect.get(target, name);
-      if (typeof member !== "function") return member;
-      return (...args: unknown[]) => (requests++, member.apply(target, args));
-    },
-  });
-  const counted = { ...subject, store: openBalsa(counting) };
+  // A collection sends some of its requests, such as queries, straight to the Clerk's core.
+  const counting = <Target extends object>(client: Target): Target =>
+    new Proxy(client, {
+      get(target, name) {
+        const member = Reflect.get(target, name);
+        if (member === coreOf(clerk)) return counting(member);
+        if (typeof member !== "function") return member;
+        return (...args: unknown[]) => (requests++, member.apply(target, args));
+      },
+    });
+  const counted = { ...subject, store: openBalsa(counting(clerk)) };
   await call(counted);
   requests = 0;
   await call(counted);
