@@ -28,15 +28,17 @@ export class EntrySize {
   }
 
   /** Records the latency of a batch of writes. */
-  answered({ calls, writer }: Batch, tookMs: number): void {
+  answered({ calls, writer, priorLatencyMs }: Batch, tookMs: number): void {
     // The bytes of a failed call may not have been sent.
     let bytes = writer.length;
     for (const { isAbandoned, begin, end } of calls) if (isAbandoned) bytes -= end - begin;
     const bytesBeforeLastCall = calls.at(-1)?.begin ?? 0;
     if (bytesBeforeLastCall < clientLimits.bytesPerBatch) this.#usualLatencyMs = tookMs;
     const targetMs = Math.max(latencyFactor * this.#usualLatencyMs, harmlessMs);
-    // Only a usual batch can show whether the size was to blame, or the disks have become slow.
-    if (tookMs > targetMs) this.#bytes = clientLimits.bytesPerBatch;
-    else this.#bytes = Math.max(this.#bytes, bytes * targetMs / tookMs);
+    // Only a usual batch can show whether the size was to blame, or the disks have become slow. But the calls that it
+    // leaves out lose a round trip, so the modest initial size is given up only after two slow answers in a row.
+    const mayShrink = this.#bytes !== initialFactor * clientLimits.bytesPerBatch || priorLatencyMs > targetMs;
+    if (tookMs <= targetMs) this.#bytes = Math.max(this.#bytes, bytes * targetMs / tookMs);
+    else if (mayShrink) this.#bytes = clientLimits.bytesPerBatch;
   }
 }
