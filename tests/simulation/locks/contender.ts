@@ -4,6 +4,7 @@
  * @module
  */
 import { Clerk, ClerkError, type HeldLock, Lock } from "../../../kv/mod.ts";
+import { coreOf } from "../../../kv/client/core.ts";
 import type { CallOptions } from "../../../kv/client/options.ts";
 import { poll } from "../../../kv/client/shared_time.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
@@ -41,7 +42,7 @@ export class Contender {
     const lock = new Lock(this.clerk, lockName, { leaseMs });
     const polling = { ...options, attempt: "acquire the lock", timeoutReason: "it is held" };
     const held = this.#isPolling
-      ? await poll(this.clerk, polling, async (limits) => await lock.tryAcquire(limits) ?? undefined)
+      ? await poll(coreOf(this.clerk), polling, async (limits) => await lock.tryAcquire(limits) ?? undefined)
       : await lock.acquire(options);
     const { holders } = this.#contest;
     const other = holders.find((holder) => holder.held.isHeld);
