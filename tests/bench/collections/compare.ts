@@ -63,7 +63,7 @@ async function roundTripsOf(clerk: Clerk, subject: Subject, call: Call): Promise
     new Proxy(client, {
       get(target, name) {
         const member = Reflect.get(target, name);
-        if (member === coreOf(clerk)) return counting(member);
+        if (member === coreOf(clerk)) return counting(coreOf(clerk));
         if (typeof member !== "function") return member;
         return (...args: unknown[]) => (requests++, member.apply(target, args));
       },

@@ -19,7 +19,7 @@ export function slowClerk(clerk: KeyCalls, random: SeededRandom, onCommit: () =>
     new Proxy(client, {
       get(target, name) {
         const member = name === "defaultTimeoutMs" ? timeoutMs : Reflect.get(target, name);
-        if (member === coreOf(clerk)) return slow(member);
+        if (member === coreOf(clerk)) return slow(coreOf(clerk));
         if (typeof member !== "function") return member;
         if (name === "scan") return member.bind(target);
         return async (...args: unknown[]) => {
