@@ -1,4 +1,4 @@
-/** Follows "Replace a lost token" in `docs/security.md`, on a node that has no key yet. */
+/** Follows "Replace a lost token" in `docs/security.md`, on a node that has neither a key nor a certificate yet. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { rmSync } from "node:fs";
 import { KvServer, realPlatform, TokensClient } from "../../mod.ts";
@@ -6,10 +6,11 @@ import { freeAddress } from "../support/free_ports.ts";
 import { runScript } from "../support/script.ts";
 
 const guide = Deno.readTextFileSync(new URL("../../docs/security.md", import.meta.url));
-const [, keyCommands] = /### Give the nodes a key\n[^]*?```sh.*\n([^`]+)/.exec(guide);
-const [, commands] = /### Replace a lost token\n[^]*?```sh.*\n([^`]+)/.exec(guide);
+const commandsOf = (heading) => new RegExp(`### ${heading}\n[^]*?\`\`\`sh.*\n([^\`]+)`).exec(guide)[1];
+const outdated = `export BALSA_TOKEN=undone.${"0".repeat(64)}`;
 
-Deno.test("the guide replaces a lost admin token, and the new one works without the key", async () => {
+/** `rescue` creates the token "rescue" in a store whose admin token is lost, and returns output that contains it. */
+async function assertReplaces(rescue) {
   using stack = new DisposableStack();
   const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => rmSync(path, { recursive: true }));
   const listen = freeAddress();
@@ -24,15 +25,25 @@ Deno.test("the guide replaces a lost admin token, and the new one works without 
     await assertRejects(() => run("balsa token add rescue --admin"), Error, "requires a token");
   });
 
-  await run(keyCommands);
-  const nodeKey = `${cwd}/node.key`;
-  const outdated = `export BALSA_TOKEN=undone.${"0".repeat(64)}`;
-  const [token] = /rescue\.\w{64}/.exec(
-    await withNode({ nodeKey }, () => run(`${outdated}\n${commands}\necho $BALSA_TOKEN`)),
-  );
+  const [token] = /rescue\.\w{64}/.exec(await rescue({ cwd, listen, run, withNode }));
 
   await withNode({}, async () => {
     await using tokens = new TokensClient([listen], { ...realPlatform, token });
     assertEquals((await tokens.list()).map(({ name }) => name), ["rescue"]);
   });
-});
+}
+
+Deno.test("the guide replaces a lost admin token with the node key, and the new one works without it", () =>
+  assertReplaces(async ({ cwd, run, withNode }) => {
+    await run(commandsOf("Give the nodes a key"));
+    const script = `${outdated}\n${commandsOf("Replace a lost token")}\necho $BALSA_TOKEN`;
+    return await withNode({ nodeKey: `${cwd}/node.key` }, () => run(script));
+  }));
+
+Deno.test("a node's certificate replaces a lost admin token, and the new one works without TLS", () =>
+  assertReplaces(async ({ cwd, listen, run, withNode }) => {
+    await run(`balsa tls init --peers n1=${listen}`);
+    const tls = { cert: `${cwd}/tls/n1.crt`, key: `${cwd}/tls/n1.key`, ca: `${cwd}/tls/ca.crt` };
+    const certificate = "export BALSA_TLS_CERT=tls/n1.crt BALSA_TLS_KEY=tls/n1.key BALSA_TLS_CA=tls/ca.crt";
+    return await withNode({ tls }, () => run(`${certificate}\nbalsa token add rescue --admin`));
+  }));
