@@ -45,5 +45,5 @@ Deno.test("a node's certificate replaces a lost admin token, and the new one wor
     await run(`balsa tls init --peers n1=${listen}`);
     const tls = { cert: `${cwd}/tls/n1.crt`, key: `${cwd}/tls/n1.key`, ca: `${cwd}/tls/ca.crt` };
     const certificate = "export BALSA_TLS_CERT=tls/n1.crt BALSA_TLS_KEY=tls/n1.key BALSA_TLS_CA=tls/ca.crt";
-    return await withNode({ tls }, () => run(`${certificate}\nbalsa token add rescue --admin`));
+    return await withNode({ tls }, () => run(`${certificate}\nbalsa token add rescue --admin\nbalsa token remove ops`));
   }));
