@@ -67,8 +67,8 @@ function parseExactly(json: string, onNumber?: (value: number, text: string) => 
 class Restoration {
   readonly #stored: unknown;
   readonly #attempt: string;
-  /** The texts of the stored numbers, by their value and then by their digits. */
-  readonly #texts = new Map<number, Map<string, string>>();
+  /** The spellings of the stored numbers, by their value and then by their digits. */
+  readonly #spellings = new Map<number, Map<string, string>>();
   /** The values of the rounded numbers that are still in their place. */
   readonly #kept = new Set<number>();
   /** The numbers of the result that were not stored in their place. */
@@ -77,7 +77,7 @@ class Restoration {
   constructor(stored: string, attempt: string) {
     this.#attempt = attempt;
     this.#stored = parseExactly(stored, (value, text) => {
-      this.#texts.set(value, (this.#texts.get(value) ?? new Map()).set(digitsOf(text), text));
+      this.#spellings.set(value, (this.#spellings.get(value) ?? new Map()).set(digitsOf(text), text));
     });
   }
 
@@ -119,12 +119,12 @@ class Restoration {
   /** Whether a part contains a value to which several stored numbers round. */
   #hasTwin(part: unknown): boolean {
     if (isObject(part)) return Object.values(part).some((inner) => this.#hasTwin(inner));
-    return (this.#texts.get(valueOf(part) as number)?.size ?? 0) > 1;
+    return (this.#spellings.get(valueOf(part) as number)?.size ?? 0) > 1;
   }
 
   /** Returns what to store for a number in a new place. */
   #moved(value: number): number | RawNumber {
-    const [text, twin] = this.#texts.get(value)?.values() ?? [];
+    const [text, twin] = this.#spellings.get(value)?.values() ?? [];
     if (text === undefined) return value;
     // The 1 that a function adds is no copy of a stored 1.0000000000000000001.
     if (this.#kept.has(value) && !isLong(value)) return value;

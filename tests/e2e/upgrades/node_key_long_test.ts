@@ -1,7 +1,7 @@
 /** Real processes without TLS: an upgrade from 0.16.0 with tokens, and the commands that the refusals advise. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk, MembersClient, realPlatform, TokensClient } from "../../../mod.ts";
-import { callsGranted } from "../../raft/members/shared/stranger.ts";
+import { callsGranted } from "../../raft/members/shared/anonymous_caller.ts";
 import { unpackBundle } from "../../releases/bundle.ts";
 import { balsa, Machines } from "../../support/machines.ts";
 import { runScript } from "../../support/script.ts";
@@ -12,7 +12,7 @@ const timeoutMs = 60_000;
 const ops = { name: "ops", read: true, write: true, admin: true, prefix: null };
 const guide = Deno.readTextFileSync(new URL("../../../docs/upgrades.md", import.meta.url));
 
-/** Runs the command in a text that creates a key. Returns the environment that the text gives the nodes. */
+/** Runs the command that some advice gives to create a key. Returns the environment that it gives the nodes. */
 async function followKeyAdvice(text: string, { directory }: Machines): Promise<Record<string, string>> {
   const [, command, variable, file] = /`(balsa node-key [^`]+)`[^`]*`(\w+)=([^`]+)`/.exec(text) ?? [];
   assert(command && variable, `No steps in: ${text}`);

@@ -38,7 +38,7 @@ Deno.test("collections 9: an entry of cluster version 11 still deletes such a ke
   assertEquals(driver.keys(), [catalogKey]);
 });
 
-Deno.test("collections 9: what a former collection has left is swept, and other keys with an @ are no obstacle", () => {
+Deno.test("collections 9: what a former collection has left is swept, and other keys with an @ do not prevent that", () => {
   const driver = new Driver(12);
   const others = ["u@", "u@i", "u@index/a", "u@migrations/a", "uu@i/a"];
   driver.run(...others.map((key) => put(key, "1")));

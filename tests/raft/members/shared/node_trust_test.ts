@@ -16,7 +16,7 @@ import { simulate, simulatedTests, started } from "../../../support/simulate.ts"
 import { dataDir, type KvCluster } from "../../../support/simulated_cluster.ts";
 import { slow } from "../../../support/slow.ts";
 import { until } from "../../../support/until.ts";
-import { callsGranted, claimsOf, framesGranted, type Target } from "./stranger.ts";
+import { callsGranted, claimsOf, framesGranted, type Target } from "./anonymous_caller.ts";
 
 const ops = { name: "ops", read: true, write: true, admin: true, prefix: null };
 const madeUp = { hello: { nodeId: "n9#claimed" } };
@@ -61,7 +61,7 @@ async function assertFramesClosed(platform: Platform, targets: readonly Target[]
 }
 
 async function assertClosed(cluster: KvCluster): Promise<void> {
-  const platform = cluster.platform("stranger");
+  const platform = cluster.platform("anonymous");
   const targets = [...cluster.servers.values()].map((server) => targetOf(server));
   await assertFramesClosed(platform, targets);
   // A follower relays a client that reaches nobody else.
@@ -73,8 +73,8 @@ async function assertClosed(cluster: KvCluster): Promise<void> {
   }
 }
 
-test("node key: without tokens, the stranger's requests succeed", { nodeKey }, async (cluster) => {
-  const platform = cluster.platform("stranger");
+test("node key: without tokens, an anonymous caller's requests succeed", { nodeKey }, async (cluster) => {
+  const platform = cluster.platform("anonymous");
   const follower = cluster.server(cluster.ids.find((id) => id !== cluster.leader())!);
   const narrow = { ...platform, network: reachingOnly(platform.network, follower.address) };
   const calls = ["get", "stale get", "count", "watch", "put", "tokens"];
@@ -98,12 +98,16 @@ const closedShapes = {
 };
 
 for (const [shape, options] of Object.entries(closedShapes)) {
-  slow(test)(`node key: with tokens, ${shape} grants a stranger nothing`, options, async (cluster, simulation) => {
-    const token = await addToken(cluster);
-    await simulation.sleep(500);
-    await assertClosed(cluster);
-    assertEquals(await cluster.client("client", { token }).get("secret"), "42");
-  });
+  slow(test)(
+    `node key: with tokens, ${shape} grants an anonymous caller nothing`,
+    options,
+    async (cluster, simulation) => {
+      const token = await addToken(cluster);
+      await simulation.sleep(500);
+      await assertClosed(cluster);
+      assertEquals(await cluster.client("client", { token }).get("secret"), "42");
+    },
+  );
 }
 
 slow(test)(
@@ -114,7 +118,7 @@ slow(test)(
     await simulation.sleep(500);
     for (const id of cluster.ids) cluster.kill(id);
     const target = targetOf(await cluster.start("n1"));
-    const granted = await framesGranted(cluster.platform("stranger"), target, madeUp);
+    const granted = await framesGranted(cluster.platform("anonymous"), target, madeUp);
     // Without a leader, it postpones these.
     assertEquals(granted.filter((name) => !/backup|change|upgrade/.test(name)), []);
   },
@@ -127,7 +131,7 @@ slow(test)(
     const token = await addToken(cluster);
     const joiner = await cluster.start("n4", { join: cluster.addresses });
     await simulation.sleep(500);
-    const granted = await framesGranted(cluster.platform("stranger"), {
+    const granted = await framesGranted(cluster.platform("anonymous"), {
       ...targetOf(joiner),
       node: cluster.server("n1").service.node,
     }, madeUp);
@@ -136,26 +140,30 @@ slow(test)(
   },
 );
 
-slow(test)("node key: a node that repairs its log gives no entries to a stranger, and gets its own from the members", {
-  nodeKey,
-}, async (cluster, simulation) => {
-  await addToken(cluster);
-  await simulation.sleep(500);
-  for (const id of cluster.ids) cluster.kill(id);
-  const { disk } = simulation.process("n1");
-  const image = disk.image(dataDir);
-  disk.restore(dataDir, withDamagedEntries(image, [entryPlaces(image).get(3)!]));
-  const starting = cluster.start("n1");
-  await simulation.sleep(1_000);
-  const { network, clock } = cluster.platform("stranger");
-  const hello = { ...anonymousHello, ...madeUp.hello, role: "member" } as const;
-  const options = { network, clock, hello, timeoutMs: 1_000, cluster: null };
-  using asked = await NodeClient.dial(cluster.address("n1"), options) as NodeClient;
-  assertEquals(await asked.request({ kind: "report" }), refused("only a node may request this"));
-  await cluster.start("n2");
-  const { service } = await starting;
-  await cluster.until("n1 to catch up", () => service.node.hasCaughtUp);
-});
+slow(test)(
+  "node key: a node that repairs its log gives no entries to an anonymous caller, and gets its own from the members",
+  {
+    nodeKey,
+  },
+  async (cluster, simulation) => {
+    await addToken(cluster);
+    await simulation.sleep(500);
+    for (const id of cluster.ids) cluster.kill(id);
+    const { disk } = simulation.process("n1");
+    const image = disk.image(dataDir);
+    disk.restore(dataDir, withDamagedEntries(image, [entryPlaces(image).get(3)!]));
+    const starting = cluster.start("n1");
+    await simulation.sleep(1_000);
+    const { network, clock } = cluster.platform("anonymous");
+    const hello = { ...anonymousHello, ...madeUp.hello, role: "member" } as const;
+    const options = { network, clock, hello, timeoutMs: 1_000, cluster: null };
+    using asked = await NodeClient.dial(cluster.address("n1"), options) as NodeClient;
+    assertEquals(await asked.request({ kind: "report" }), refused("only a node may request this"));
+    await cluster.start("n2");
+    const { service } = await starting;
+    await cluster.until("n1 to catch up", () => service.node.hasCaughtUp);
+  },
+);
 
 for (const [which, key, advice] of [["no", undefined, "has no node key"], ["another", otherKey, "was not proved"]]) {
   slow(test)(
@@ -179,7 +187,7 @@ for (const [which, key, advice] of [["no", undefined, "has no node key"], ["anot
 }
 
 test("node key: a connection from before the first token loses its rights", { nodeKey }, async (cluster) => {
-  const { network, clock } = cluster.platform("stranger");
+  const { network, clock } = cluster.platform("anonymous");
   const hello = { ...anonymousHello, role: "member", nodeId: "n9#claimed" } as const;
   const address = cluster.address(cluster.leader()!);
   using asked = await NodeClient.dial(address, {
@@ -297,7 +305,7 @@ slow.test("node key: the first token, or a second member, ends the upgrade delay
     for (const id of cluster.ids) await restart(cluster, id, { version: undefined });
     await addToken(cluster);
     await simulation.sleep(500);
-    await assertFramesClosed(cluster.platform("stranger"), [targetOf(cluster.server("n1"))]);
+    await assertFramesClosed(cluster.platform("anonymous"), [targetOf(cluster.server("n1"))]);
   });
   await simulate({ ...defaults, size: 1, nodeKey, version: 11 }, async (cluster) => {
     const token = await addToken(cluster);
@@ -334,9 +342,9 @@ function withShards(
   });
 }
 
-slow.test("node key: with tokens, a sharded store grants a stranger nothing", () =>
+slow.test("node key: with tokens, a sharded store grants an anonymous caller nothing", () =>
   withShards({ groups: [1], servers: 2, nodeKey }, async (world, simulation, ports) => {
-    const platform = simulation.process("stranger").start();
+    const platform = simulation.process("anonymous").start();
     await new ShardTokens(world.controllers, ports).add(ops);
     await simulation.sleep(500);
     const groupTargets = world.servers.map((server): Target => (
