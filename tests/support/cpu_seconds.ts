@@ -1,5 +1,5 @@
 /**
- * The recorded CPU times of the long test files, which `deno task build:times` writes.
+ * The recorded CPU times of the long test files and of the gate's other parts, which `deno task build:times` writes.
  *
  * @module
  */
@@ -7,7 +7,7 @@
 /** Tasks run in the repository's root. */
 const table = "tests/support/cpu_seconds.json";
 
-/** Seconds of CPU time, with those of child processes, by the path of a file from the repository's root. */
+/** Seconds of CPU time, with those of child processes, by a file's path from the repository's root, or a part's name. */
 export type CpuSeconds = Readonly<Record<string, number>>;
 
 export function readCpuSeconds(): CpuSeconds {
