@@ -4,18 +4,23 @@
  *
  * @module
  */
-import { maxStoreBytes } from "../limits.ts";
-import { countMemorySince, keepVersionsSince } from "../version.ts";
+import { maxQuotaBytes, maxStoreBytes } from "../limits.ts";
+import { compactSince, countMemorySince, keepVersionsSince } from "../version.ts";
 import { cheapAndUnordered, type OperationDefinition } from "./operation.ts";
 import { type IntegerLimits, maxCounter } from "../../raft/common/encoding/fields.ts";
 
-const bytes: IntegerLimits = { name: "bytes", min: 1, max: maxStoreBytes };
+const bytes: IntegerLimits = { name: "bytes", min: 1, max: maxQuotaBytes };
 
 /** Sets the store's quota. Returns 0. */
 export interface SetQuota {
   readonly kind: "setQuota";
   /** The maximum total size of all keys and values, in bytes. */
   readonly bytes: number;
+}
+
+/** Returns the first cluster version that allows a quota. */
+export function sinceOfQuota(quotaBytes: number): number {
+  return quotaBytes > maxStoreBytes ? compactSince : 0;
 }
 
 /** See {@link SetQuota}. */

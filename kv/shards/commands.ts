@@ -25,6 +25,7 @@
  *
  * @module
  */
+import { sinceOfQuota } from "../operations/settings.ts";
 import type { Operation } from "../operations/mod.ts";
 import { kvProtocol } from "../protocol.ts";
 import {
@@ -257,6 +258,8 @@ export const groupCommandCodec: CommandCodec<GroupCommand> = {
         if (command.isGradual) return gradualMovesSince;
         if (command.configuration.hashTags) return hashTagsSince;
         return command.isScoped ? scopedShardsSince : 0;
+      case "open":
+        return sinceOfQuota(command.quotaBytes);
       case "freeze":
         return gradualMovesSince;
       case "countMemory":

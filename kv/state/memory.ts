@@ -36,7 +36,7 @@
  *
  * @module
  */
-import { binaryOverheadBytes, indexOverheadBytes, keyOverheadBytes } from "../limits.ts";
+import { binaryOverheadBytes, fullBudgetsQuotaBytes, indexOverheadBytes, keyOverheadBytes } from "../limits.ts";
 import type { Value } from "../values.ts";
 import { coordinationQuotaSince } from "../version.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
@@ -112,7 +112,7 @@ export function fitsAllowance(
 ): boolean {
   if (settings === undefined || settings.clusterVersion() < coordinationQuotaSince) return true;
   const { group } = settings;
-  const limit = allowanceShares[kind] * settings.quotaBytes();
+  const limit = allowanceShares[kind] * Math.min(settings.quotaBytes(), fullBudgetsQuotaBytes);
   if (usedBytes + addedBytes <= Math.max(minAllowanceBytes, limit / (group?.shardCount() ?? 1))) return true;
   return group !== undefined && group.usesAtMost(kind, limit - addedBytes);
 }

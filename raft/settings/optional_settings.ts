@@ -140,7 +140,7 @@ const definitions: Definitions = {
     ...oneFlag(
       "quota",
       size(2 ** 20),
-      "Maximum size of the store, up to 2GiB; by default, what fits in the leader's memory",
+      "Maximum size of the store, up to 64GiB; by default, what fits in the leader's memory",
     ),
   },
   upgradeAfterMs: {

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { fullBudgetsQuotaBytes } from "../../limits.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 
 const thresholds = defineThresholds("kvParsedCatalogs", {
@@ -29,7 +30,8 @@ export class CatalogSlot<Parsed> {
 
   fill(parsed: Parsed, length: number, quotaBytes: number): void {
     this.clear();
-    const maxLength = Math.max(thresholds.minLength, thresholds.lengthPerMib * quotaBytes / 2 ** 20);
+    const quotaMib = Math.min(quotaBytes, fullBudgetsQuotaBytes) / 2 ** 20;
+    const maxLength = Math.max(thresholds.minLength, thresholds.lengthPerMib * quotaMib);
     for (const oldest of filled.keys()) {
       if (totalLength + length <= maxLength) break;
       oldest.clear();

@@ -12,9 +12,9 @@ import { slow } from "../../support/slow.ts";
 
 const mebibyte = 2 ** 20;
 
-/** A machine of 480 MiB, on which a new store gets 32 MiB. */
+/** A machine of 448 MiB, on which a new store gets 32 MiB. */
 function smallMachine(containerMebibytes = 0) {
-  const info = { ...Deno.systemMemoryInfo(), total: 480 * mebibyte };
+  const info = { ...Deno.systemMemoryInfo(), total: 448 * mebibyte };
   const stack = new DisposableStack();
   stack.use(stub(Deno, "systemMemoryInfo", () => info));
   stack.use(stub(process, "constrainedMemory", () => containerMebibytes * mebibyte));
@@ -30,7 +30,7 @@ const cases = [
   { name: "a lower quota rises to what fits", quota: 8, expected: 32 },
   { name: "--quota lowers it", quota: 144, options: { quotaBytes: 16 * mebibyte }, expected: 16 },
   { name: "a container's limit lowers it", quota: 144, container: 256, expected: 8 },
-  { name: "Bun's report of no container does not lower it", quota: 144, container: 480, expected: 144 },
+  { name: "Bun's report of no container does not lower it", quota: 144, container: 448, expected: 144 },
 ];
 
 for (const { name, quota, storeBytes = 100, isFirstTerm = false, options = {}, container, expected } of cases) {
