@@ -36,7 +36,7 @@ async function quotaMebibytes(command: readonly string[]): Promise<number> {
 Deno.test("the same memory limit gives the same quota on Deno, Node and Bun", async () => {
   const inTwoGibibytes = ["sh", "-c", 'ulimit -d 2097152 && exec "$@"', "sh"];
   for (const runtime of [onDeno, [await install(`node@${oldest.node}`)], [await install(`bun@${oldest.bun}`)]]) {
-    assertEquals(await quotaMebibytes([...inTwoGibibytes, ...runtime]), 554, runtime[0]);
+    assertEquals(await quotaMebibytes([...inTwoGibibytes, ...runtime]), 832, runtime[0]);
   }
 });
 

@@ -22,7 +22,7 @@ function machineOf(totalBytes: number) {
   return stack;
 }
 
-Deno.test("large quota: the default keeps to the older members' rule until the switch", () => {
+Deno.test("large quota: the default does not rise before the switch", () => {
   using _machine = machineOf(1920 * mebibyte);
   const node = { version: compactSince, clusterVersion: compactSince - 1 };
   const state = { quotaBytes: 512 * mebibyte, storeBytes: 100, countsMemory: true, isFirstTerm: false };
