@@ -8,14 +8,16 @@
  * atomically.
  *
  * A key is attached to at most one lease. Deleting the key detaches it from its lease, and so does a `put` or
- * `putIfVersion` without a lease. `append` and `increment` leave the key attached.
+ * `putIfVersion` without a lease. `append` and `increment` leave the key attached. The leases are objects, and have an
+ * allowance. Their keys are in packed maps, outside the heap.
  *
  * @module
  */
 import { maxDeletedKeys, maxLeases } from "../limits.ts";
 import { Deadlines, sortable } from "./deadlines.ts";
 import { type ClusterSettings, fitsAllowance, indexMemory, leaseMemory } from "./memory.ts";
-import { OrderedMap, type OrderedMapView } from "../../raft/common/containers/ordered_map.ts";
+import { integerCodec, keysOnlyCodec, lookupIn } from "./packed/codecs.ts";
+import { packedMap } from "./packed/packed_map.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 import { countWork } from "../../raft/common/hooks/work.ts";
 
@@ -60,7 +62,7 @@ class TimedLease implements Lease {
   readonly id: number;
   readonly ttlMs: number;
   storedMs = 0;
-  readonly keys: Set<string> = new Set();
+  keyCount = 0;
   readonly #offset: Offset;
 
   constructor(id: number, ttlMs: number, offset: Offset) {
@@ -72,18 +74,18 @@ class TimedLease implements Lease {
   get expiresAtMs(): number {
     return this.storedMs + this.#offset.ms;
   }
-
-  get keyCount(): number {
-    return this.keys.size;
-  }
 }
 
 /** An immutable view of a {@link LeaseTable}. */
 export interface FrozenLeases {
   /** Three numbers per lease, in ascending order of id: id, ttlMs, expiresAtMs. */
   readonly numbers: Float64Array;
-  /** Maps each attached key to its lease id. */
-  readonly byKey: OrderedMapView<number>;
+  /** Maps each attached key to its lease id. It can be read once: by `range`, or by `get` with ascending keys. */
+  readonly byKey: {
+    readonly size: number;
+    range(): Iterable<readonly [key: string, lease: number]>;
+    get(key: string): number | undefined;
+  };
 }
 
 /** The leases and their keys. */
@@ -96,7 +98,9 @@ export class LeaseTable {
   /** The leases by id. Ids only increase, so the map's insertion order is also ascending order of id. */
   readonly #leases = new Map<number, TimedLease>();
   /** Maps each attached key to its lease id. */
-  readonly #byKey = new OrderedMap<number>();
+  readonly #byKey = packedMap(integerCodec);
+  /** Has each attached key behind the {@link sortable} id of its lease. */
+  readonly #byLease = packedMap(keysOnlyCodec);
   /** The leases by stored time, then by id. */
   readonly #deadlines = new Deadlines<TimedLease>();
   readonly #offset: Offset = { ms: 0 };
@@ -160,7 +164,7 @@ export class LeaseTable {
   checkAttach(id: number, key: string, nowMs: number): "ok" | "unknownLease" | "leaseFull" {
     const lease = this.#alive(id, nowMs);
     if (lease === null) return "unknownLease";
-    return lease.keys.size < this.#maxKeys || lease.keys.has(key) ? "ok" : "leaseFull";
+    return lease.keyCount < this.#maxKeys || this.leaseOf(key) === id ? "ok" : "leaseFull";
   }
 
   /** Returns the id of the lease that a key is attached to, or 0 if the key has no lease. */
@@ -177,17 +181,14 @@ export class LeaseTable {
   attach(key: string, id: number): void {
     const before = this.leaseOf(key);
     if (before === id) return;
-    if (before !== 0) {
-      this.#leases.get(before)?.keys.delete(key);
-      // Remove the key from `#byKey` even if it only moves to another lease. If its entry were overwritten, `#byKey`
-      // would keep the old string object and `lease.keys` would get the new one, so the key would be in memory twice.
-      this.#unlist(key);
-    }
+    const former = this.#leases.get(before);
+    if (former !== undefined) this.#detach(former, [key]);
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
-    lease.keys.add(key);
+    lease.keyCount++;
     this.addedCount++;
     this.#byKey.set(key, id);
+    this.#byLease.set(sortable(id) + key, true);
     this.#memoryBytes += indexMemory(key);
   }
 
@@ -240,8 +241,8 @@ export class LeaseTable {
     this.#offset.ms += byMs;
   }
 
-  /** Returns an immutable view. Takes a few milliseconds for 100,000 leases, regardless of the number of keys. */
-  freeze(): FrozenLeases {
+  /** Returns all leases, and their keys from `from` up to `until`; see `OrderedMap.singlePass`. */
+  freeze(from?: string, until?: string): FrozenLeases {
     const numbers = new Float64Array(3 * this.#leases.size);
     let at = 0;
     for (const { id, ttlMs, expiresAtMs } of this.#leases.values()) {
@@ -249,7 +250,8 @@ export class LeaseTable {
       numbers[at++] = ttlMs;
       numbers[at++] = expiresAtMs;
     }
-    return { numbers, byKey: this.#byKey.snapshotView() };
+    const pass = this.#byKey.singlePass(from, until);
+    return { numbers, byKey: { size: pass.size, range: () => pass, get: lookupIn(pass) } };
   }
 
   /** Adds a lease from a snapshot. `id` must be greater than all earlier ids. */
@@ -278,14 +280,18 @@ export class LeaseTable {
   #remove(lease: TimedLease): readonly string[] {
     this.#leases.delete(lease.id);
     this.#deadlines.delete(lease.storedMs, sortable(lease.id));
-    // Sort the keys, because their insertion order may differ between replicas after a restore.
-    const keys = [...lease.keys].sort((a, b) => a < b ? -1 : 1);
-    for (const key of keys) this.#unlist(key);
+    const prefix = sortable(lease.id);
+    const listed = this.#byLease.range(prefix, sortable(lease.id + 1));
+    const keys = Array.from(listed, ([entry]) => entry.slice(prefix.length));
+    this.#detach(lease, keys);
     return keys;
   }
 
-  #unlist(key: string): void {
-    this.#byKey.delete(key);
-    this.#memoryBytes -= indexMemory(key);
+  #detach(lease: TimedLease, keys: readonly string[]): void {
+    const prefix = sortable(lease.id);
+    lease.keyCount -= keys.length;
+    this.#byKey.deleteAll(keys);
+    this.#byLease.deleteAll(keys.map((key) => prefix + key));
+    for (const key of keys) this.#memoryBytes -= indexMemory(key);
   }
 }

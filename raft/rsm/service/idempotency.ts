@@ -70,13 +70,16 @@ export function resultIn<Result>(record: string, shape: Shape<Result>): Result {
   return shape.read(new CborReader(new Uint8Array(buffer, byteOffset, length), fingerprintBytes, { copyBytes: true }));
 }
 
+/** What is known about a key. */
+export type Recalled = { readonly kind: "new" | "reused" } | { readonly kind: "repeated"; readonly record: string };
+
 /** Returns what is known about a key, given the fingerprint of the request that uses it now. */
-export function recall(
-  records: KeyRecords,
-  key: string,
-  fingerprint: string,
-): { readonly kind: "new" | "reused" } | { readonly kind: "repeated"; readonly record: string } {
-  const record = records.get(results + key);
+export function recall(records: KeyRecords, key: string, fingerprint: string): Recalled {
+  return recalledFrom(records.get(results + key), fingerprint);
+}
+
+/** Like {@link recall}, given the key's record. */
+export function recalledFrom(record: string | undefined, fingerprint: string): Recalled {
   if (record === undefined) return { kind: "new" };
   return record.startsWith(fingerprint) ? { kind: "repeated", record } : { kind: "reused" };
 }
@@ -84,7 +87,12 @@ export function recall(
 /** Stores the record of a new key until `untilMs`, in cluster time. */
 export function remember(records: KeyRecords, key: string, record: string, untilMs: number): void {
   records.write(results + key, record);
-  records.write(expiries + sortable(Math.ceil(untilMs)) + key, "");
+  records.write(expiryOf(key, untilMs), "");
+}
+
+/** Returns the key of an idempotency key's record in the table `expiries`. */
+export function expiryOf(key: string, untilMs: number): string {
+  return expiries + sortable(Math.ceil(untilMs)) + key;
 }
 
 /** Returns the idempotency key that a record of the table `expiries` belongs to. */

@@ -21,6 +21,11 @@ export function timeOf(key: string): number {
   return parseInt(key.slice(1, 13), 16);
 }
 
+/** Returns what a record adds to the digest of its table. */
+export function digestOfRecord(key: string, value: string): number {
+  return finishMix(mixText(mixText(key.length, key), value));
+}
+
 /** An ordered map of records, which can be copied in constant time. */
 export class Records<Table extends string = string> {
   #records = new OrderedMap<string>();
@@ -107,6 +112,6 @@ export class Records<Table extends string = string> {
     const bytes = sign * (key.length + value.length + recordOverhead);
     this.#bytes[table] = (this.#bytes[table] ?? 0) + bytes;
     this.#totalBytes += bytes;
-    this.#digest = (this.#digest + sign * finishMix(mixText(mixText(key.length, key), value))) | 0;
+    this.#digest = (this.#digest + sign * digestOfRecord(key, value)) | 0;
   }
 }
