@@ -18,7 +18,8 @@ export interface Leaf<Item> {
   /** Returns the position of a key. If the key is missing, returns `~position` of the place where it belongs. */
   search(key: string): number;
   keyAt(position: number): string;
-  itemAt(position: number): Item;
+  /** `key` is the key at `position`, from which a leaf may derive a part of the item. */
+  itemAt(position: number, key: string): Item;
   /** Replaces the item of `key`, which is at `position`. */
   replace(position: number, key: string, item: Item): void;
   insert(position: number, key: string, item: Item): void;

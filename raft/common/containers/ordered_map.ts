@@ -105,7 +105,7 @@ export class OrderedMap<Item> {
     this.#foundLeaf = isOwned ? node : null;
     this.#foundKey = key;
     this.#foundAt = at;
-    return node.itemAt(at);
+    return node.itemAt(at, key);
   }
 
   /**
@@ -133,14 +133,17 @@ export class OrderedMap<Item> {
     return leaf.keyAt(position);
   }
 
-  /** Returns the values of the keys with `start <= rank < end`. It reads no key, and so is much faster than a range. */
+  /**
+   * Returns the values of the keys with `start <= rank < end`. It reads no key, and so is much faster than a range, but
+   * does not suit values that are derived from their keys.
+   */
   itemsAt(start: number, end: number): Item[] {
     const first = Math.max(0, start);
     const items = new Array<Item>(Math.max(0, Math.min(end, this.size) - first));
     for (let done = 0; done < items.length;) {
       const [leaf, position] = locate(this.#root, first + done);
       const count = Math.min(leaf.size - position, items.length - done);
-      for (let at = 0; at < count; at++) items[done + at] = leaf.itemAt(position + at);
+      for (let at = 0; at < count; at++) items[done + at] = leaf.itemAt(position + at, "");
       done += count;
     }
     return items;
@@ -179,7 +182,7 @@ export class OrderedMap<Item> {
     const found = this.#foundLeaf;
     this.#foundLeaf = null;
     if (found !== null && key === this.#foundKey) {
-      const replaced = found.itemAt(this.#foundAt);
+      const replaced = found.itemAt(this.#foundAt, key);
       found.replace(this.#foundAt, key, value);
       return replaced;
     }
@@ -191,6 +194,11 @@ export class OrderedMap<Item> {
     const previous = this.#previous;
     this.#previous = undefined; // Do not keep a large value alive.
     return previous;
+  }
+
+  /** Like {@link set} for each key. The keys must ascend. Returns the previous values. */
+  setAll(keys: readonly string[], values: readonly Item[]): (Item | undefined)[] {
+    return keys.map((key, at) => this.set(key, values[at] as Item));
   }
 
   /** Adds a leaf, which must have keys, all of them greater than those of the map. */
@@ -247,7 +255,7 @@ export class OrderedMap<Item> {
     const leaf = leafOf(this.#root, first);
     const positions = runIn(leaf, keys, from).slice(0, -1);
     if (positions.length === 0) return [];
-    const items = positions.map((position) => leaf.itemAt(position));
+    const items = positions.map((position, at) => leaf.itemAt(position, keys[from + at] as string));
     this.#foundLeaf = null;
     this.#root = this.#own(this.#root);
     let node: Node<Item> = this.#root;
@@ -347,7 +355,7 @@ export class OrderedMap<Item> {
     const isGreatest = isLast && size > 0 && key > leaf.keyAt(size - 1);
     const found = isGreatest ? ~size : leaf.search(key);
     if (found >= 0) {
-      this.#previous = leaf.itemAt(found);
+      this.#previous = leaf.itemAt(found, key);
       leaf.replace(found, key, value);
       return null;
     }
@@ -421,7 +429,10 @@ function* drain<Item>(
 ): IterableIterator<readonly [string, Item]> {
   for (let leaf = unread.at(-1); leaf !== undefined; leaf = unread.at(-1)) {
     const end = endIn(leaf, until);
-    for (let at = startIn(leaf, from); at < end; at++) yield [leaf.keyAt(at), leaf.itemAt(at)];
+    for (let at = startIn(leaf, from); at < end; at++) {
+      const key = leaf.keyAt(at);
+      yield [key, leaf.itemAt(at, key)];
+    }
     unread.pop();
     leaf.unpin();
     leaf.settle();
@@ -474,7 +485,7 @@ function isAfter(keys: readonly string[], key: string): boolean {
 function find<Item>(root: Node<Item>, key: string): Item | undefined {
   const leaf = leafOf(root, key);
   const position = leaf.search(key);
-  return position < 0 ? undefined : leaf.itemAt(position);
+  return position < 0 ? undefined : leaf.itemAt(position, key);
 }
 
 /** Returns the leaf whose range includes `key`. */
@@ -530,7 +541,7 @@ function* walk<Item>(
     for (let position = startIn(current, start); position < current.size; position++) {
       const key = current.keyAt(position);
       if (until !== undefined && key >= until) return;
-      yield [key, current.itemAt(position)];
+      yield [key, current.itemAt(position, key)];
     }
     start = ""; // Read the leaves to the right from their start.
     current = undefined;
@@ -562,7 +573,7 @@ function* walkBack<Item>(
     for (let position = endIn(current, end) - 1; position >= 0; position--) {
       const key = current.keyAt(position);
       if (key < from) return;
-      yield [key, current.itemAt(position)];
+      yield [key, current.itemAt(position, key)];
     }
     end = undefined; // Read the leaves to the left from their end.
     current = undefined;
