@@ -79,3 +79,9 @@ Deno.test("a preamble identifies the kind of file", () => {
   assert(!hasPreamble(preamble, magics.meta, "d", "f"));
   assert(!hasPreamble(preamble.subarray(0, 15), magics.log, "d", "f"));
 });
+
+Deno.test("a record beyond 32 GiB of a file is read at its offset, and not at another", () => {
+  const position = 2 ** 35 + 16;
+  const bytes = write([pattern(21)], position);
+  assertEquals([position, position + 8].map((at) => readRecord(bytes, 0, at, fileId).kind), ["record", "bad"]);
+});
