@@ -11,7 +11,7 @@ import { ShapeError } from "../../raft/common/encoding/fields.ts";
 
 /** The entries of a snapshot, as far as its checks need them. */
 export class CheckedEntries {
-  readonly #hash = new StoreHash();
+  readonly #hash = new StoreHash(false);
   /** For each frame, the hashes of the keys without a TTL. Only those may have a lease. */
   readonly #attachable: Int32Array[] = [];
   /** The hashes of the keys that leases name. The hash of the store does not cover those names. */

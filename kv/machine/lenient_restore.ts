@@ -10,10 +10,11 @@
  * @module
  */
 import { distrustIndexes } from "../state/indexing/declare.ts";
+import { measure } from "../state/encoded_value.ts";
 import { type BorrowedEntry, type EncodedEntry, Entry, isIntact, owned, type StoreEntry } from "../state/entry.ts";
 import type { Store } from "../state/store.ts";
 import { StoreHash } from "../state/store_hash.ts";
-import { continueHash, emptyHash, measure } from "../values.ts";
+import { continueHash, emptyHash } from "../values.ts";
 
 /** What a lenient restore cannot vouch for. */
 export interface Doubts {
@@ -42,8 +43,8 @@ export class LenientRestore {
   /** Marks the wrong values of a store that should have the hash `expected`. */
   wrongStore(store: Store, expected: string): void {
     this.#wrongStores.push(store);
-    const found = StoreHash.parse(store.hash());
-    const wanted = StoreHash.parse(expected);
+    const found = StoreHash.parse(store.hash(), store.isCompact);
+    const wanted = StoreHash.parse(expected, store.isCompact);
     let wrong = entriesWhere(store, (key, entry) => found.differsOnlyIn(continueHash(emptyHash, key), entry, wanted));
     if (wrong.length !== 1) {
       this.#mayBeMore = true;
@@ -78,7 +79,7 @@ export class LenientRestore {
   acceptValues(): void {
     for (const store of this.#wrongStores) {
       for (const [key, { value, version, bytes }] of entriesWhere(store, (_key, entry) => !isIntact(entry))) {
-        store.reload(key, new Entry(value, version, bytes, continueHash(emptyHash, value)));
+        store.reload(key, new Entry(value, version, bytes, measure(value).hash));
       }
       distrustIndexes(store);
     }
@@ -86,7 +87,7 @@ export class LenientRestore {
 }
 
 function marked({ value, version }: Pick<StoreEntry, "value" | "version">): StoreEntry {
-  const { bytes, hash } = measure(emptyHash, value);
+  const { bytes, hash } = measure(value);
   return new Entry(value, version, bytes, ~hash);
 }
 

@@ -5,7 +5,7 @@
  * @module
  */
 import { idempotencyOverheadBytes, snapshotThresholds } from "../limits.ts";
-import { fitsSlab } from "./entry.ts";
+import { fitsSlab } from "./new_entry.ts";
 import { integerCodec } from "./packed/codecs.ts";
 import { type ItemCodec, packedMap } from "./packed/packed_map.ts";
 import { mixWord } from "../../raft/common/encoding/checksums.ts";

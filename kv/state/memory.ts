@@ -36,9 +36,9 @@
  *
  * @module
  */
-import { binaryOverheadBytes, fullBudgetsQuotaBytes, indexOverheadBytes, keyOverheadBytes } from "../limits.ts";
-import type { Value } from "../values.ts";
+import { fullBudgetsQuotaBytes, indexOverheadBytes } from "../limits.ts";
 import { coordinationQuotaSince } from "../version.ts";
+import { legacyTextCharge } from "./legacy_ledger.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
 
 /**
@@ -47,23 +47,7 @@ import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
  * character, because some decoders produce the two-byte form for it.
  */
 export function stringMemory(text: string, bytes: number = utf8Bytes(text)): number {
-  return encodedMemory(false, text.length, bytes);
-}
-
-/** Returns the charge for a value whose encoded size is `bytes`. */
-export function valueMemory(value: Value, bytes: number): number {
-  return encodedMemory(typeof value !== "string", value.length, bytes);
-}
-
-/** Like {@link valueMemory}, for a value that would have this `length` if it were decoded. */
-export function encodedMemory(isBinary: boolean, length: number, bytes: number): number {
-  if (isBinary) return bytes + binaryOverheadBytes;
-  return bytes === length ? bytes : Math.max(bytes, 2 * length);
-}
-
-/** Returns the charge for a key of `bytes` UTF-8 bytes, without its value. */
-export function keyMemory(key: string, bytes: number = utf8Bytes(key)): number {
-  return stringMemory(key, bytes) + keyOverheadBytes;
+  return legacyTextCharge(text.length, bytes);
 }
 
 /** Returns the charge for listing a key in a secondary index, such as the keys of a lease. */

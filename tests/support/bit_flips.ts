@@ -4,7 +4,8 @@
  * @module
  */
 import { stub } from "@std/testing/mock";
-import { entryCodec } from "../../kv/state/entry.ts";
+import { storedOf } from "../../kv/state/entry.ts";
+import { entryCodec } from "../../kv/state/entry_codec.ts";
 import { Store } from "../../kv/state/store.ts";
 import { SnapshotCheck } from "../../kv/machine/snapshot_check.ts";
 import { setThresholds } from "./thresholds.ts";
@@ -13,12 +14,12 @@ import { setThresholds } from "./thresholds.ts";
 export function flipBits(store: Store, key: string, bits = 1): "packed" | "loose" {
   const { read } = entryCodec;
   const items: Uint8Array[] = [];
-  using _read = stub(entryCodec, "read", (slab, start, end) => {
+  using _read = stub(entryCodec, "read", (slab, start, end, key) => {
     items.push(slab.bytes.subarray(start, end));
-    return read(slab, start, end);
+    return read(slab, start, end, key);
   });
   const entry = store.entry(key)!;
-  const value = items[0] ?? entry.value;
+  const value = items[0] ?? storedOf(entry);
   const last = value.length - 1;
   if (typeof value !== "string") value[last]! ^= bits;
   else Object.assign(entry, { value: value.slice(0, last) + String.fromCharCode(value.charCodeAt(last) ^ bits) });

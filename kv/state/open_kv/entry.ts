@@ -5,7 +5,7 @@
  */
 import type { KvValue } from "./messages.ts";
 import { CorruptStateError } from "../corruption.ts";
-import { fitsSlab } from "../entry.ts";
+import { fitsSlab } from "../new_entry.ts";
 import type { ItemCodec } from "../packed/packed_map.ts";
 import { readInt32, readInteger, writeInt32, writeInteger } from "../packed/record.ts";
 import type { Slab } from "../packed/slab.ts";

@@ -11,7 +11,7 @@ import type { Comparison, Transaction } from "../../../kv/operations/transaction
 import type { Value } from "../../../kv/values.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
-import { emptyHash, measure } from "../../../kv/values.ts";
+import { measure } from "../../../kv/state/encoded_value.ts";
 import { valueOf } from "../../../kv/state/entry.ts";
 import { slow } from "../../support/slow.ts";
 
@@ -171,7 +171,7 @@ slow.test("transaction: random transactions are atomic, and match the same write
       }
       // Applied one by one to a copy, the same writes produce the same store.
       const copy = new Store();
-      for (const entry of before) copy.reload(entry.key, { ...entry, ...measure(emptyHash, entry.value) });
+      for (const entry of before) copy.reload(entry.key, { ...entry, ...measure(entry.value), legacy: null });
       for (const one of writes) {
         assertEquals(transactOn(copy, { kind: "transaction", comparisons: [], then: [one], else: [] }), 1);
       }

@@ -2,7 +2,8 @@ import { assertEquals, assertLess } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { Buffer } from "node:buffer";
 import { ChangeBlock } from "../../../kv/state/change_block.ts";
-import { EncodedEntry, Entry, LooseEntry } from "../../../kv/state/entry.ts";
+import { Entry, LooseEntry } from "../../../kv/state/entry.ts";
+import { entryOf } from "../../../kv/state/new_entry.ts";
 import { Utf8Text } from "../../../raft/common/encoding/utf8_text.ts";
 
 Deno.test("ChangeBlock: sealing copies the value of a put, but not the whole value for each append", () => {
@@ -23,7 +24,7 @@ Deno.test("ChangeBlock: sealing copies the value of a put, but not the whole val
 });
 
 Deno.test("ChangeBlock: a sealed block keeps no space for undone changes, also if they were undone after a seal", () => {
-  const encoded = (text: string) => EncodedEntry.ofText(new Utf8Text(new TextEncoder().encode(text)), 1);
+  const encoded = (text: string) => entryOf(new Utf8Text(new TextEncoder().encode(text)), 1);
   const { allocUnsafeSlow } = Buffer;
   let capacity = 0;
   using _ = stub(Buffer, "allocUnsafeSlow", (bytes) => allocUnsafeSlow(capacity = bytes));
@@ -44,7 +45,7 @@ Deno.test("ChangeBlock: a sealed block keeps no space for undone changes, also i
 });
 
 Deno.test("ChangeBlock: a block with as much text as the previous one allocates one buffer", () => {
-  const entry = EncodedEntry.ofText(new Utf8Text(new Uint8Array(1_000).fill(65)), 1);
+  const entry = entryOf(new Utf8Text(new Uint8Array(1_000).fill(65)), 1);
   const fill = (block: ChangeBlock) => {
     for (let index = 1; index <= 16; index++) block.push(index, 0, "k", entry, 0);
     block.seal();

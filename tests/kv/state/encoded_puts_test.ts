@@ -4,7 +4,7 @@ import { maxValueBytes } from "../../../kv/limits.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { type Operation, operations } from "../../../kv/operations/mod.ts";
 import { CorruptStateError } from "../../../kv/state/corruption.ts";
-import { LongText } from "../../../kv/state/entry.ts";
+import { sharesBuffer } from "../../../kv/state/new_entry.ts";
 import { CborError } from "../../../raft/common/encoding/cbor.ts";
 import { CborReader } from "../../../raft/common/encoding/cbor_reader.ts";
 import { Utf8Text } from "../../../raft/common/encoding/utf8_text.ts";
@@ -89,7 +89,7 @@ slow.test("encoded puts: results, history and snapshots equal those of strings, 
       const { decoded, bytes } = received(operation);
       assertEquals(withBytes.apply(decoded, context), withStrings.apply(operation, context));
       const steps = decoded.kind === "transaction" ? decoded.then : [decoded];
-      if (!steps.some((step) => "value" in step && step.value instanceof Utf8Text && LongText.suits(step.value))) {
+      if (!steps.some((step) => "value" in step && step.value instanceof Utf8Text && sharesBuffer(step.value.bytes))) {
         bytes.fill(0xff);
       }
       assertAlike((machine) => machine.statistics());

@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
-import { isUtf8 } from "node:buffer";
-import { EncodedValue, measureAll } from "../../../kv/state/encoded_value.ts";
-import { continueHash, emptyHash } from "../../../kv/values.ts";
+import { Buffer, isUtf8 } from "node:buffer";
+import { crc32 } from "node:zlib";
+import { EncodedValue, measure, measureAll } from "../../../kv/state/encoded_value.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 
 function measured(parts: readonly Uint8Array[], isBinary = (_at: number) => false): EncodedValue[] {
@@ -11,7 +11,7 @@ function measured(parts: readonly Uint8Array[], isBinary = (_at: number) => fals
   return values;
 }
 
-Deno.test("measureAll: gives the hash and the length of the decoded value", () => {
+Deno.test("measure and measureAll: give the CRC-32 of the encoded value", () => {
   const random = new SeededRandom(1);
   const below = (limit: number) => Math.floor(random.next() * limit);
   const parts = [..."\0\x7f\x80ж\u07ff\u0800\ud7ff\ue000\ufeff\uffff\u{10000}🎉\u{10ffff}", "ascii ".repeat(15)];
@@ -21,9 +21,15 @@ Deno.test("measureAll: gives the hash and the length of the decoded value", () =
     const values = Array.from({ length: below(11) }, () => below(4) < round % 5 ? bytes() : text());
     const encoded = values.map((value) => typeof value === "string" ? new TextEncoder().encode(value) : value);
     assertEquals(
-      measured(encoded, (at) => typeof values[at] !== "string").map((one) => [one.isValid, one.hash, one.length]),
-      values.map((value) => [true, continueHash(emptyHash, value), value.length]),
+      measured(encoded, (at) => typeof values[at] !== "string").map((one) => [one.isValid, one.hash, one.isAscii]),
+      values.map((value) => [true, crc32(value) | 0, typeof value === "string" && /^\p{ASCII}*$/u.test(value)]),
     );
+    let whole = 0;
+    for (const [at, value] of values.entries()) {
+      assertEquals(measure(value), { bytes: encoded[at].length, hash: crc32(value) | 0 });
+      whole = measure(value, whole).hash;
+    }
+    assertEquals(whole, crc32(Buffer.concat(encoded)) | 0);
   }
 });
 

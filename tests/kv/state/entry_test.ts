@@ -5,39 +5,42 @@ import {
   type BorrowedEntry,
   EncodedText,
   Entry,
-  entryCodec,
   entryForReply,
+  IdEntry,
   isBinary,
+  LongEntry,
   LooseEntry,
-  memoryOf,
   owned,
   type StoreEntry,
   valueForReply,
   valueOf,
   writeValue,
 } from "../../../kv/state/entry.ts";
+import { measure } from "../../../kv/state/encoded_value.ts";
+import { entryCodec } from "../../../kv/state/entry_codec.ts";
+import { legacyOf } from "../../../kv/state/legacy_measure.ts";
+import { Store } from "../../../kv/state/store.ts";
 import { Slab } from "../../../kv/state/packed/slab.ts";
-import { emptyHash, measure, type Value } from "../../../kv/values.ts";
+import type { Value } from "../../../kv/values.ts";
 import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
 
 const ascii = [0, 1, 48, 49, 8_192].map((length) => "x".repeat(length));
-/** The last has the highest charge of all packed values. */
 const texts = ["é", "\ufeffa", "😀".repeat(20), `${"x".repeat(8_190)}\u0100`];
 const values: Value[] = [...ascii, ...texts, new Uint8Array(), new Uint8Array([0, 128, 255])];
 
 function entryOf(value: Value, version = 1): StoreEntry {
-  const { bytes, hash } = measure(emptyHash, value);
+  const { bytes, hash } = measure(value);
   return new Entry(value, version, bytes, hash);
 }
 
 /** Writes an entry between two bytes, which must not change. */
-function pack(entry: StoreEntry): { slab: Slab; borrowed: BorrowedEntry } {
-  const size = entryCodec.sizeOf(entry);
+function pack(entry: StoreEntry, key = "k"): { slab: Slab; borrowed: BorrowedEntry } {
+  const size = entryCodec.sizeOf(entry, key);
   assert(size !== null);
   const slab = new Slab(size + 2, { repackIfDue() {} });
-  entryCodec.write(entry, slab.bytes.fill(7), 1);
+  entryCodec.write(entry, slab.bytes.fill(7), 1, key);
   assertEquals([slab.bytes[0], slab.bytes.at(-1)], [7, 7]);
-  return { slab, borrowed: entryCodec.read(slab, 1, 1 + size) };
+  return { slab, borrowed: entryCodec.read(slab, 1, 1 + size, key) };
 }
 
 function encodingsOf(entry: BorrowedEntry): Uint8Array {
@@ -47,11 +50,14 @@ function encodingsOf(entry: BorrowedEntry): Uint8Array {
   return writer.finish();
 }
 
-Deno.test("entry: packing changes no field, charge or encoding", () => {
-  const versions = [2 ** 16, 2 ** 31, 2 ** 32 - 1, 2 ** 32, Number.MAX_SAFE_INTEGER];
+Deno.test("entry: packing changes no field or encoding", () => {
+  const versions = [255, 256, 2 ** 16, 2 ** 31, 2 ** 32 - 1, 2 ** 32, Number.MAX_SAFE_INTEGER];
   for (const entry of [...values.map((value) => entryOf(value)), ...versions.map((version) => entryOf("", version))]) {
-    const { borrowed } = pack(entry);
-    for (const read of [owned, memoryOf, isBinary, encodingsOf]) assertEquals(read(borrowed), read(entry), read.name);
+    // The first round leaves the legacy measure in the entry.
+    for (let round = 0; round < 2; round++) {
+      const { borrowed } = pack(entry);
+      for (const read of [owned, legacyOf, isBinary, encodingsOf]) assertEquals(read(borrowed), read(entry), read.name);
+    }
   }
 });
 
@@ -73,7 +79,26 @@ Deno.test("entry: only packed text that is not ASCII is answered from its bytes"
   assertStrictEquals(entryForReply(entry), entry);
 });
 
-Deno.test("entry: a value above 8 KiB and a loose entry stay objects", () => {
-  assertEquals(entryCodec.sizeOf(entryOf(`${"x".repeat(8_191)}é`)), null);
-  assertEquals(entryCodec.sizeOf(new LooseEntry("", 1, 0, 0)), null);
+Deno.test("entry: an index entry packs only its version and the length of its id", () => {
+  for (const id of ["7", "😀é", "x".repeat(300)]) {
+    const entry = new IdEntry(id, 1);
+    const key = `users@i/1/sAda#${id}`;
+    assertEquals([entryCodec.sizeOf(entry, key), pack(entry, key).borrowed], [4, entry]);
+    assertEquals({ bytes: entry.bytes, hash: entry.hash }, measure(id));
+  }
+});
+
+Deno.test("entry: a value above 8 KiB stays bytes, and text is answered from those", () => {
+  const store = new Store();
+  const text = `${"x".repeat(8_191)}é`;
+  store.put("put", text);
+  store.put("appended", text.slice(0, -1));
+  store.append("appended", "é");
+  for (const key of ["put", "appended"]) {
+    const entry = store.entry(key);
+    assert(entry instanceof LongEntry);
+    assertEquals([entry.value, entryCodec.sizeOf(entry, key)], [text, null]);
+    assertStrictEquals((store.readForReply(key) as EncodedText).utf8, entry.encoded);
+  }
+  assertEquals(entryCodec.sizeOf(new LooseEntry("", 1, 0, 0), "k"), null);
 });

@@ -1,11 +1,14 @@
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { stub } from "@std/testing/mock";
+import { flipBits } from "../../support/bit_flips.ts";
 import { setThresholds } from "../../support/thresholds.ts";
-import { entryCodec, valueOf } from "../../../kv/state/entry.ts";
+import { measure } from "../../../kv/state/encoded_value.ts";
+import { valueOf } from "../../../kv/state/entry.ts";
+import { entryCodec } from "../../../kv/state/entry_codec.ts";
 import { keyOverheadBytes, maxValueBytes } from "../../../kv/limits.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { type Outcome, Store, type WriteFailure } from "../../../kv/state/store.ts";
-import { continueHash, emptyHash, measure } from "../../../kv/values.ts";
+import { continueHash, emptyHash } from "../../../kv/values.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { cpuMsOf } from "../../support/cpu_time.ts";
 import { slow } from "../../support/slow.ts";
@@ -14,7 +17,7 @@ const bytesOf = (...values: number[]): Uint8Array => new Uint8Array(values);
 const failed = (reason: WriteFailure): Outcome => ({ kind: "failed", reason });
 
 function load(store: Store, key: string, value: string | Uint8Array, version: number): void {
-  store.reload(key, { value, version, ...measure(emptyHash, value) });
+  store.reload(key, { value, version, ...measure(value), legacy: null });
 }
 
 Deno.test("Store: a missing key reads as the empty string at version 0", () => {
@@ -305,9 +308,9 @@ Deno.test("Store: scrub detects each flipped bit of a value in a slab", () => {
     const store = packedStore(value);
     const { read } = entryCodec;
     let item: Uint8Array = bytesOf();
-    using _read = stub(entryCodec, "read", (slab, start, end) => {
+    using _read = stub(entryCodec, "read", (slab, start, end, key) => {
       item = slab.bytes.subarray(start, end);
-      return read(slab, start, end);
+      return read(slab, start, end, key);
     });
     const length = store.entry("k0")?.bytes ?? 0;
     const stored = item.subarray(-length);
@@ -346,7 +349,7 @@ Deno.test("Store: scrub checks a value that is larger than the budget of one cal
   store.put("a", "small");
   store.put("b", "x".repeat(10_000));
   store.put("c", "small");
-  Object.assign(store.read("b"), { value: "x".repeat(9_999) + "y" });
+  flipBits(store, "b");
   for (let round = 0; round < 9; round++) store.scrub(64, 1000);
   assertThrows(
     () => {

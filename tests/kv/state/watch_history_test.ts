@@ -1,7 +1,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { Buffer } from "node:buffer";
-import { EncodedEntry } from "../../../kv/state/entry.ts";
+import { entryOf } from "../../../kv/state/new_entry.ts";
 import {
   type KeyChange,
   WatchHistory,
@@ -11,7 +11,7 @@ import {
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
-import { measure } from "../../../kv/values.ts";
+import { measure } from "../../../kv/state/encoded_value.ts";
 import { Utf8Text } from "../../../raft/common/encoding/utf8_text.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
@@ -211,7 +211,7 @@ slow.test("WatchHistory: reads stay exact while blocks are joined, indexed, undo
     Array.from({ length: random.integer(5) }, () => {
       const key = `${random.integer(6)}/${random.integer(6)}`;
       const value = random.pick(["", `v${index}`, `é${index}`, "x".repeat(250 + index % 10), new Uint8Array([index])]);
-      history.changed(key, { value, version: index, ...measure(0, value) });
+      history.changed(key, { value, version: index, ...measure(value) });
       return { index, key, version: index, value };
     });
   for (let index = 1; index <= 400; index++) {
@@ -232,7 +232,7 @@ slow.test("WatchHistory: reads stay exact while blocks are joined, indexed, undo
 
 Deno.test("WatchHistory: transactions that are undone after a full block share one buffer", () => {
   const history = new WatchHistory();
-  const entry = EncodedEntry.ofText(new Utf8Text(new Uint8Array(100).fill(65)), 1);
+  const entry = entryOf(new Utf8Text(new Uint8Array(100).fill(65)), 1);
   let index = 0;
   const put = () => {
     history.begin(++index);

@@ -1,0 +1,73 @@
+/**
+ * Charges each stem once, while it has an entry; see `key_charges.ts`. The ordered keys tell how many it has.
+ *
+ * @module
+ */
+import { endOfPrefix } from "../values.ts";
+import { stemChargeBetween, stemOf } from "./key_charges.ts";
+import type { OrderedMapView } from "../../raft/common/containers/ordered_map.ts";
+import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
+
+const thresholds = defineThresholds("kvStems", {
+  /** Only a count of at least this is cached, so that the cache stays small beside the entries. */
+  minCachedCount: { normal: 256, tiny: 2 },
+  /** The cache is emptied at this size. */
+  cachedStems: { normal: 4096, tiny: 2 },
+});
+
+/** The total charge of a store's stems. */
+export class StemCharges {
+  /** Valid after {@link settle}. */
+  bytes = 0;
+  readonly #keys: Pick<OrderedMapView<unknown>, "count">;
+  readonly #cachedCounts = new Map<string, number>();
+  /** By how much the counts have changed since {@link settle}. */
+  readonly #changes = new Map<string, number>();
+
+  constructor(keys: Pick<OrderedMapView<unknown>, "count">) {
+    this.#keys = keys;
+  }
+
+  /** Notes a new entry, or with -1 a deleted one. */
+  note(stem: string, added: number): void {
+    addTo(this.#changes, stem, added);
+  }
+
+  /** Call it once the keys have all the changes that were noted. */
+  settle(): void {
+    if (this.#changes.size === 0) return;
+    for (const [stem, added] of this.#changes) {
+      const cached = this.#cachedCounts.get(stem);
+      const count = cached === undefined ? this.#count(stem) : cached + added;
+      this.bytes += stemChargeBetween(stem, count - added, count);
+      if (count < thresholds.minCachedCount) {
+        this.#cachedCounts.delete(stem);
+        continue;
+      }
+      if (cached === undefined && this.#cachedCounts.size >= thresholds.cachedStems) this.#cachedCounts.clear();
+      this.#cachedCounts.set(stem, count);
+    }
+    this.#changes.clear();
+  }
+
+  /** Returns what {@link bytes} would gain if these keys, which exist, were deleted, and those were set. */
+  addedBy(removedKeys: Iterable<string>, addedKeys: Iterable<string>): number {
+    const changes = new Map<string, number>();
+    for (const key of removedKeys) addTo(changes, stemOf(key), -1);
+    for (const key of addedKeys) addTo(changes, stemOf(key), 1);
+    let bytes = 0;
+    for (const [stem, added] of changes) {
+      const count = this.#cachedCounts.get(stem) ?? this.#count(stem);
+      bytes += stemChargeBetween(stem, count, count + added);
+    }
+    return bytes;
+  }
+
+  #count(stem: string): number {
+    return this.#keys.count(stem, endOfPrefix(stem));
+  }
+}
+
+function addTo(changes: Map<string, number>, stem: string, added: number): void {
+  if (stem !== "") changes.set(stem, (changes.get(stem) ?? 0) + added);
+}
