@@ -3,8 +3,8 @@
  * and the entries that were committed meanwhile.
  *
  * Storage keeps the snapshot and those entries for the follower (`core/compaction.ts`). Let S be the size of the newest
- * snapshot, and T the snapshot threshold. A transfer starts up to T behind the end of the log, or 2 T if a new member
- * meets a postponed snapshot. While the link is faster than the writes, less than S is written before it ends.
+ * snapshot, and T the snapshot threshold. A transfer starts up to T behind the end of the log, or 2 T if the next
+ * snapshot is late. While the link is faster than the writes, less than S is written before it ends.
  * Followers may pin S + 2 T of commands, so such a catch-up converges. Beyond that the newest snapshot is the shorter way:
  * the transfer restarts with it, and the leader warns.
  *

@@ -1,5 +1,5 @@
 /**
- * The *snapshot threshold*: the size of the log at which a snapshot is due.
+ * The *snapshot threshold*: the size of the log at which a snapshot is due at the latest.
  *
  * @module
  */
@@ -10,8 +10,10 @@ const thresholds = defineThresholds("snapshot", {
   defaultLogBytes: { normal: 32 * 1024 * 1024, tiny: 1_000 },
 });
 
-/** A proportional threshold is this share of the state, so overwriting one byte causes four bytes of snapshots. */
+/** A proportional threshold has this share of the state, so overwriting one byte causes up to four bytes of snapshots. */
 export const stateShare = 1 / 4;
+/** It also has the state's size, up to this many times its minimum. More would not fit on the disk (`log_pace.ts`). */
+const extraFactor = 3;
 
 /** What `MachineOptions.maxRaftState` asks for. */
 export interface SnapshotPolicy {
@@ -31,5 +33,7 @@ export function snapshotPolicyOf(maxRaftState: number | undefined): SnapshotPoli
 
 /** Returns the threshold in bytes for a state of `stateBytes`. */
 export function thresholdBytes({ maxRaftStateBytes, isProportional }: SnapshotPolicy, stateBytes: number): number {
-  return isProportional ? Math.max(maxRaftStateBytes, stateShare * stateBytes) : maxRaftStateBytes;
+  if (!isProportional) return maxRaftStateBytes;
+  const extraBytes = Math.min(stateBytes, extraFactor * maxRaftStateBytes);
+  return Math.max(maxRaftStateBytes, stateShare * stateBytes + extraBytes);
 }

@@ -1,13 +1,13 @@
 /**
- * The last snapshots of a closing node: it finishes a postponed one, and saves a spare if one is due.
+ * The last snapshots of a closing node: a regular one if its log is long, and a spare if one is due.
  *
- * Both share one deadline, which is fixed when the node begins to stop. If a postponed snapshot is still unsaved then,
+ * Both share one deadline, which is fixed when the node begins to stop. If the regular one is still unsaved then,
  * the deadline counts from the beginning of the close, because that snapshot has had the grace period, too.
  *
  * @module
  */
 import { type Clock, sleep } from "../../common/ports/clock.ts";
-import { closeTimeoutMs, overdueCloseMs } from "./snapshot_policy.ts";
+import { closeSnapshotMs, closeTimeoutMs } from "./snapshot_policy.ts";
 import type { SpareScheduler } from "./spare_scheduler.ts";
 
 /** How often a closing node checks a running snapshot, in milliseconds. */
@@ -15,8 +15,8 @@ export const pollMs = 10;
 
 /** What a close needs of the `Snapshotter`. */
 interface Snapshots {
-  /** Whether a snapshot was postponed, and has not ended. */
-  isOverdue(): boolean;
+  /** Whether a regular snapshot should be saved before the node stops. */
+  isWanted(): boolean;
   /** Whether a snapshot is running, or waits for the machine. */
   isActive(): boolean;
   /** Whether a view of the state can be taken now. */
@@ -42,7 +42,7 @@ export class SnapshotClose {
     this.#spares = spares;
   }
 
-  /** Whether a close has begun. From then on, no snapshot is postponed. */
+  /** Whether a close has begun. */
   get hasBegun(): boolean {
     return this.#begunMs !== null;
   }
@@ -54,25 +54,25 @@ export class SnapshotClose {
 
   /** See `SnapshotTaker.close`. */
   get isDue(): boolean {
-    return this.#snapshots.isOverdue() || this.#spares.isDueAtClose;
+    return this.#snapshots.isWanted() || this.#spares.isDueAtClose;
   }
 
   /** See `SnapshotTaker.close`. */
   begin(): void {
     this.#begunMs ??= this.#clock.monotonicMs();
-    if (this.#snapshots.isOverdue()) this.#snapshots.check();
+    if (this.#snapshots.isWanted()) this.#snapshots.check();
   }
 
   /** Hurries a running snapshot, ends a backup, and waits until the spare can start or the time is over. */
   async prepare(): Promise<void> {
     const snapshots = this.#snapshots;
     const nowMs = this.#clock.monotonicMs();
-    const wasOverdue = snapshots.isOverdue();
-    this.#deadlineMs ??= wasOverdue ? (this.#begunMs ?? nowMs) + overdueCloseMs : nowMs + closeTimeoutMs;
+    const wasWanted = snapshots.isWanted();
+    this.#deadlineMs ??= wasWanted ? (this.#begunMs ?? nowMs) + closeSnapshotMs : nowMs + closeTimeoutMs;
     snapshots.revokeBackup();
     this.begin();
-    while (snapshots.isOverdue() && snapshots.isActive() && this.#leftMs > 0) await sleep(this.#clock, pollMs);
-    if (wasOverdue && !this.#spares.isDueAtClose) return;
+    while (snapshots.isWanted() && snapshots.isActive() && this.#leftMs > 0) await sleep(this.#clock, pollMs);
+    if (wasWanted && !this.#spares.isDueAtClose) return;
     while (this.#spares.isEnabled && !snapshots.isFree() && this.#leftMs > 0) await sleep(this.#clock, pollMs);
   }
 

@@ -43,7 +43,6 @@ class Bench {
     this.snapshotter = new Snapshotter({
       maxRaftStateBytes,
       isProportional: false,
-      isElastic: false,
       clock: this.clock,
       node: () => ({
         appliedIndex: this.#appliedIndex,
