@@ -18,6 +18,7 @@
  */
 import { isBefore, type PlacedChange, type WatchPosition } from "./change_block.ts";
 import { ChangeIndex, firstWhere, overlaps, type WatchSelection } from "./change_index.ts";
+import { stemLengthOf } from "./stems.ts";
 import { countWork } from "../../raft/common/hooks/work.ts";
 
 /**
@@ -175,17 +176,40 @@ function shrink(items: readonly Item[], maxBytes: number): readonly Item[] {
   const lastKey = "lastKey" in last ? last.lastKey : last.key;
   let shared = 0;
   while (shared < first.key.length && first.key[shared] === lastKey[shared]) shared++;
-  const groups = [...Map.groupBy(items, ({ key }) => key[shared]).values()]
-    .map((members) => ({ members: members as readonly Item[], bytes: totalWeightOf(members) }));
-  if (groups.length === 1 || groups.length * minShareBytes > maxBytes) {
-    return [{ key: first.key, lastKey, index: items.reduce((highest, { index }) => Math.max(highest, index), 0) }];
+  // Nobody watches a part of an index. A gap up to its end spares the archive the further entries of a load or a build.
+  const stemLength = stemLengthOf(first.key);
+  if (stemLength > 0 && stemLength <= shared) {
+    const end = `${lastKey.slice(0, stemLength)}\uffff`;
+    return [gapOf(items, first.key, end > lastKey ? end : lastKey)];
   }
+  const groups = groupsOf(items, shared);
+  if (groups.length === 1 || groups.length * minShareBytes > maxBytes) return [gapOf(items, first.key, lastKey)];
   let freeBytes = maxBytes;
   for (const [at, group] of groups.toSorted((left, right) => left.bytes - right.bytes).entries()) {
-    group.members = shrink(group.members, freeBytes / (groups.length - at));
-    freeBytes -= totalWeightOf(group.members);
+    const share = freeBytes / (groups.length - at);
+    if (group.bytes > share) {
+      group.members = shrink(group.members, share);
+      group.bytes = totalWeightOf(group.members);
+    }
+    freeBytes -= group.bytes;
   }
-  return groups.flatMap(({ members }) => members);
+  return ([] as Item[]).concat(...groups.map(({ members }) => members));
+}
+
+/** Splits sorted items wherever their keys differ at `position`. */
+function groupsOf(items: readonly Item[], position: number): { members: readonly Item[]; bytes: number }[] {
+  const groups = [];
+  for (let start = 0, end; start < items.length; start = end) {
+    const unit = items[start]?.key[position];
+    end = start + firstWhere(items.length - start, (at) => items[start + at]?.key[position] !== unit);
+    const members = items.slice(start, end);
+    groups.push({ members, bytes: totalWeightOf(members) });
+  }
+  return groups;
+}
+
+function gapOf(items: readonly Item[], key: string, lastKey: string): Gap {
+  return { key, lastKey, index: items.reduce((highest, { index }) => Math.max(highest, index), 0) };
 }
 
 function weightOf(item: Item): number {

@@ -105,3 +105,11 @@ slow.test("watch archive: a read returns exactly the changes that were made, or 
   }
   assert(counts.archived > 1_000 && counts.compacted > 1_000, JSON.stringify(counts));
 });
+
+Deno.test("watch archive: a busy index becomes one gap up to its end, and its neighbours keep their changes", () => {
+  const { write, read } = historyWith({ maxEvents: 1, maxArchiveBytes: 256 * 1024 });
+  write(["u@i/a/sx#", "u@i/c/sx#"]);
+  for (let at = 1_000; at < 2_000; at++) write([`u@i/b/s${at}#`]);
+  assertEquals([read(prefix("u@i/a/"), 1), read(prefix("u@i/c/"), 1)], [["u@i/a/sx#@1"], ["u@i/c/sx#@1"]]);
+  assertEquals(read(key("u@i/b/s1998#"), 1), "compacted");
+});
