@@ -7,10 +7,10 @@
 import { ensureIndexes } from "./builder.ts";
 import { Call } from "./call.ts";
 import { CollectionError } from "./errors.ts";
-import type { Handle } from "./handle.ts";
+import { countGuard, type Handle } from "./handle.ts";
 import { commit, readAll } from "./requests.ts";
 import { type Insert, insertOf, isRepeat, type Ttl, writeAlone } from "./writes.ts";
-import { type CallOptions, ClerkError } from "../client/mod.ts";
+import { type CallOptions, ClerkError, type TransactionComparison, type TransactionWrite } from "../client/mod.ts";
 import type { InternalClerkError } from "../client/errors.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 
@@ -31,6 +31,7 @@ export const isTooMuchWork = (error: unknown): boolean =>
 
 type Batch = (Insert & { readonly json: string })[];
 type OpenBatch = { readonly batch: Batch; readonly ids: Set<string>; length: number };
+type Steps = { readonly compare: TransactionComparison[]; readonly then: TransactionWrite[] };
 type Options = CallOptions & { readonly ttlMs?: Ttl };
 
 /** One call of `insertMany`. */
@@ -51,6 +52,8 @@ export class Load {
   #sent = 0;
   /** It shrinks if the records have many index entries. */
   #maxRecords = batchLimits.records;
+  /** False once a batch may have had other records between its ids. */
+  #expectsEmptyRanges = true;
 
   constructor(handle: Handle, options: Options) {
     this.#handle = handle;
@@ -122,8 +125,10 @@ export class Load {
     const then = batch.map((
       { id, json, ttlMs },
     ) => ({ kind: "put", key: handle.records + id, value: json, ttlMs } as const));
-    const compare = handle.guardsOf(handle.unique).concat(then.map(({ key }) => ({ key, version: 0 })));
+    const guards = handle.guardsOf(handle.unique);
     try {
+      if (await this.#commitRange(call, batch, { compare: guards, then })) return true;
+      const compare = guards.concat(then.map(({ key }) => ({ key, version: 0 })));
       if (await commit(call, { compare, then })) return true;
     } catch (error) {
       const isOfRecord = error instanceof CollectionError ||
@@ -137,6 +142,22 @@ export class Load {
     const found = await readAll(call, then.map(({ key }) => key));
     const rest = batch.filter(({ id, json }, at) => !found[at]?.version || !isRepeat(id, json, found[at].value));
     return rest.length === 0 || (rest.length < batch.length && await this.#commit(call, rest));
+  }
+
+  /** Ascending ids need only one comparison: that their range is empty. Returns false if each must be compared. */
+  async #commitRange(call: Call, batch: Batch, { compare, then }: Steps): Promise<boolean> {
+    const ids = batch.map(({ id }) => id);
+    if (!this.#expectsEmptyRanges || !ids.every((id, at) => at === 0 || id > (ids[at - 1] as string))) return false;
+    const range = { key: this.#handle.records, index: "", from: ids[0] as string, to: `${ids.at(-1)}\0` };
+    try {
+      this.#expectsEmptyRanges = await commit(call, { compare: [...compare, countGuard(range, 0)], then });
+      return this.#expectsEmptyRanges;
+    } catch (error) {
+      // The range may have too many records to count.
+      if (!isTooMuchWork(error)) throw error;
+      this.#expectsEmptyRanges = false;
+      return false;
+    }
   }
 
   #errorOf(cause: unknown, uncertain: number): Error {

@@ -44,9 +44,8 @@ type Target = { readonly handle: Handle; readonly id: string; readonly old: Old 
 /** Returns the JSON to store for a new record. It is a promise only if the schema is async; otherwise errors are thrown. */
 export function jsonToInsert(handle: Handle, id: string, given: unknown): string | Promise<string> {
   const target = { handle, id, old: null };
-  const fields = fieldsOf(id, given);
-  if (handle.schema === typed()) return finalJson(target, fields);
-  return run(checkedJson(target, fields, { given: {}, output: null }));
+  if (handle.schema === typed()) return finalJson(target, membersOf(id, given));
+  return run(checkedJson(target, fieldsOf(id, given), { given: {}, output: null }));
 }
 
 /**
@@ -78,6 +77,12 @@ function withoutId(record: unknown): Members {
 }
 
 function fieldsOf(id: string, given: unknown): Members {
+  const { id: _, ...fields } = membersOf(id, given);
+  return fields;
+}
+
+/** Checks what a program has given for a record. It makes no copy. */
+function membersOf(id: string, given: unknown): Members {
   if (given instanceof Promise) {
     // The caller never gets this promise, so its rejection would end the process.
     given.catch(() => {});
@@ -89,9 +94,9 @@ function fieldsOf(id: string, given: unknown): Members {
       `it is ${type === null ? describeType(given) : `an instance of ${type}`}; give an object of fields`,
     );
   }
-  const { id: givenId, ...fields } = Object(plain(given));
-  if ((givenId ?? id) !== id) throw cannotStore("its id cannot change; insert a new one, and delete this one");
-  return fields;
+  const members = Object(plain(given));
+  if ((members.id ?? id) !== id) throw cannotStore("its id cannot change; insert a new one, and delete this one");
+  return members;
 }
 
 const isScalar = (value: unknown): boolean =>
@@ -99,7 +104,9 @@ const isScalar = (value: unknown): boolean =>
 
 /** Returns the JSON to store for fields that the schema has accepted. */
 function finalJson({ handle, id, old }: Target, fields: Members): string {
-  const record = { id: old?.id === undefined ? id : old.id, ...fields };
+  // The id comes first, and `fields` may have an empty one.
+  const record: Members = { id, ...fields };
+  record.id = old?.id === undefined ? id : old.id;
   let json: string;
   try {
     // The checks of `serialize` take longer than the conversion.

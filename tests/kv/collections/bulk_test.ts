@@ -163,3 +163,22 @@ test("insertMany declares again what was dropped meanwhile, and keeps its batch 
   await users.insertMany(members(30));
   assertEquals(sizes, [1, 29]);
 });
+
+testBoth("insertMany compares ascending ids as one range, until a record lies between them", async (users, world) => {
+  using _ = smallBatches();
+  await users.insert({ id: "06b", email: "x", team: "red", n: 6.5 });
+  const comparisons: number[] = [];
+  afterEach(world.clerk, "transaction", ({ compare }) => comparisons.push(compare.length - 1));
+  await users.insertMany(members(13));
+  assertEquals([comparisons, await nsOf(users)], [[1, 1, 1, 4, 4], numbers(13).toSpliced(7, 0, 6.5)]);
+});
+
+test("insertMany overwrites no record at either end of a range of ids", async (users, { clerk }) => {
+  using _ = smallBatches();
+  for (const n of [1, 4]) {
+    await clerk.deletePrefix(`${name}/`);
+    await users.insert({ id: idOf(n), email: "x", team: "red", n: -1 });
+    const { code, stored } = await errorOf(users.insertMany(members(5)));
+    assertEquals([code, stored, await nsOf(users)], ["taken", n, [...numbers(n), -1]]);
+  }
+});
