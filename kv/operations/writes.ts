@@ -137,7 +137,7 @@ export class Writes {
   }
 
   /** Notes that a key is about to be written, and returns null. Returns an outcome if the write must not run. */
-  #prepare({ kind }: Write, key: string, position: number): NumericOutcome | null {
+  #prepare({ kind, value }: Write, key: string, position: number): NumericOutcome | null {
     const owner = this.#state.store.collections.ownerOf(key);
     if (owner !== undefined && !isRecordOf(owner, key)) {
       const isIgnored = key.startsWith(indexesSuffix, owner.name.length) &&
@@ -149,9 +149,10 @@ export class Writes {
     const { entry } = this.#remember(key);
     if (owner === undefined || kind === "expire" || kind === "persist") return null;
     this.#records ??= new Map();
+    const after = value instanceof Utf8Text ? value.toString() : value;
     const known = this.#records.get(key);
-    if (known !== undefined) known.position = position;
-    else this.#records.set(key, { name: owner.name, key, before: entry?.value ?? null, position });
+    if (known !== undefined) Object.assign(known, { after, position });
+    else this.#records.set(key, { name: owner.name, key, before: entry?.value ?? null, after, position });
     this.lastRecordPosition = position;
     return null;
   }

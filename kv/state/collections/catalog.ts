@@ -64,6 +64,8 @@ export interface Progress {
   readonly phase: "purge" | "fill";
   /** The last key of that walk, without its prefix; null at first. */
   readonly after: string | null;
+  /** The tags of the next indexes, if the fill is theirs too. */
+  readonly joined?: readonly string[];
 }
 
 /** Maximum number of {@link Catalog.failures}. */
@@ -145,9 +147,9 @@ export function formatCatalog({ indexes, failures }: Catalog): string {
 
 /** Returns null unless the value is the progress of a build. */
 export function parseProgress(stored: Value | null): Progress | null {
-  const { tag, done, phase, after } = parseObject(stored) ?? {};
+  const { tag, done, phase, after, joined } = parseObject(stored) ?? {};
   if (typeof tag !== "string" || typeof done !== "number" || (phase !== "purge" && phase !== "fill")) return null;
-  return { tag, done, phase, after: typeof after === "string" ? after : null };
+  return { tag, done, phase, after: typeof after === "string" ? after : null, ...Array.isArray(joined) && { joined } };
 }
 
 function failureOf(value: unknown): BuildFailure | null {

@@ -106,44 +106,75 @@ export function entriesOf(indexes: readonly Indexer[], id: string, doc: JsonObje
   const all: IndexEntry[][] = [];
   let freeEntries = maxRecordEntries;
   let freeLength = maxRecordEntriesLength;
-  // Many indexes may share a long array.
-  let arrays: Map<unknown, readonly string[] | null> | undefined;
-  for (const { prefix, paths, unique } of indexes) {
-    // The work of a record is counted by its entries, so an index without any must cost nothing.
-    if (paths.some(({ names, isArray }) => isArray && hasNoElements(valueAt(doc, id, names)))) {
-      all.push([]);
-      continue;
+  let arrays: EncodedArrays | undefined;
+  for (const index of indexes) {
+    const entries = index.paths.some(({ isArray }) => isArray)
+      ? entriesOfArrays(index, id, doc, freeEntries, arrays ??= new Map())
+      : entryOfScalars(index, id, doc);
+    if (entries === null || entries.length > freeEntries) return all;
+    for (const { key } of entries) {
+      freeLength -= key.length;
+      if (freeLength < 0 || isTooLong(key)) return all;
     }
-    let keys = [{ key: prefix, isUnique: unique }];
-    for (const { names, isArray } of paths) {
-      const value = valueAt(doc, id, names);
-      let parts: readonly string[] | null;
-      if (isArray && Array.isArray(value)) {
-        arrays ??= new Map();
-        parts = arrays.get(value) ?? encodeAll(new Set(value));
-        arrays.set(value, parts);
-      } else parts = encodeAll([value]);
-      if (parts === null || keys.length * parts.length > freeEntries) return all;
-      const longer: typeof keys = [];
-      for (const { key, isUnique } of keys) {
-        for (const part of parts) longer.push({ key: key + part, isUnique: isUnique && part !== encodedNull });
-      }
-      keys = longer;
-      if ((keys[0]?.key.length ?? 0) > maxKeyBytes) return all;
-    }
-    for (const entry of keys) {
-      entry.key = joined(entry.key, entry.isUnique ? "" : id);
-      freeLength -= entry.key.length;
-      if (freeLength < 0 || isTooLong(entry.key)) return all;
-    }
-    freeEntries -= keys.length;
-    all.push(keys);
+    freeEntries -= entries.length;
+    all.push(entries);
   }
   return all;
 }
 
-/** Concatenates the parts of a key. The result of `+` would be a rope, which slows each comparison of a search. */
-export const joined = (...parts: string[]): string => parts.join("");
+function entryOfScalars({ prefix, paths, unique }: Indexer, id: string, doc: JsonObject): [IndexEntry] | null {
+  let key = prefix;
+  let isUnique = unique;
+  for (const { names } of paths) {
+    const value = valueAt(doc, id, names);
+    const part = encodeValue(value);
+    if (part === null || key.length + part.length > maxKeyBytes) return null;
+    key += part;
+    isUnique &&= value !== null;
+  }
+  return [{ key: flattened(isUnique ? key : key + id), isUnique }];
+}
+
+/** Many indexes may share a long array. */
+type EncodedArrays = Map<unknown, readonly string[] | null>;
+
+function entriesOfArrays(
+  { prefix, paths, unique }: Indexer,
+  id: string,
+  doc: JsonObject,
+  maxEntries: number,
+  arrays: EncodedArrays,
+): IndexEntry[] | null {
+  // The work of a record is counted by its entries, so an index without any must cost nothing.
+  if (paths.some(({ names, isArray }) => isArray && hasNoElements(valueAt(doc, id, names)))) return [];
+  let entries = [{ key: prefix, isUnique: unique }];
+  for (const { names, isArray } of paths) {
+    const value = valueAt(doc, id, names);
+    let parts: readonly string[] | null;
+    if (isArray && Array.isArray(value)) {
+      parts = arrays.get(value) ?? encodeAll(new Set(value));
+      arrays.set(value, parts);
+    } else parts = encodeAll([value]);
+    if (parts === null || entries.length * parts.length > maxEntries) return null;
+    const longer: typeof entries = [];
+    for (const { key, isUnique } of entries) {
+      for (const part of parts) longer.push({ key: key + part, isUnique: isUnique && part !== encodedNull });
+    }
+    entries = longer;
+    if ((entries[0]?.key.length ?? 0) > maxKeyBytes) return null;
+  }
+  for (const entry of entries) entry.key = flattened(entry.isUnique ? entry.key : entry.key + id);
+  return entries;
+}
+
+/** V8's optimizer would remove a read whose result is unused. */
+const lastRead = { unit: 0 };
+
+/** The result of `+` is a rope, which slows each comparison of a search. Reading a character flattens it. */
+export function flattened(key: string): string {
+  lastRead.unit = key.charCodeAt(0);
+  return key;
+}
 
 function valueAt(doc: JsonObject, id: string, names: readonly string[]): unknown {
   let value: unknown = doc;

@@ -18,6 +18,8 @@ const thresholds = defineThresholds("kvWork", {
 /** A command's first record counts at most this much, so that no write of one record is refused. */
 const maxFirstRecordWork = 0.9 * maxCommandWork;
 
+const structuralMarks = [",", ":", "[", "{"];
+
 /** The work of one command. */
 export class Work {
   #units = 0;
@@ -61,10 +63,8 @@ export class Work {
   parse(key: string, value: Value | null): void {
     if (typeof value !== "string") return;
     let marks = 0;
-    for (let at = 0; at < value.length; at++) {
-      const unit = value.charCodeAt(at);
-      // One of ",", ":", "[" and "{".
-      if (unit === 0x2c || unit === 0x3a || unit === 0x5b || unit === 0x7b) marks++;
+    for (const mark of structuralMarks) {
+      for (let at = value.indexOf(mark); at >= 0; at = value.indexOf(mark, at + 1)) marks++;
     }
     this.#addFor(key, 1 + value.length / 128 + marks / 4);
   }

@@ -5,6 +5,9 @@
  * *fills*: it walks the records, and adds what is missing. Then the index is kept. Before any build, a step *sweeps*
  * the entries of indexes that have left the catalog.
  *
+ * From cluster version 12, the next indexes *join* a fill if they have nothing to purge, so that each record is parsed
+ * once. If one of them fails, the rest start over.
+ *
  * @module
  */
 import {
@@ -13,23 +16,31 @@ import {
   parseProgress,
   type Progress,
   progressSuffix,
+  type StoredIndex,
 } from "../collections/catalog.ts";
 import { childrenOf } from "./children.ts";
 import { saveCatalog } from "./declare.ts";
-import { entriesIn, EntryChanges, type Tables, writeReserved } from "./entries.ts";
+import { deleteReserved, entriesIn, EntryChanges, type Tables, writeReserved } from "./entries.ts";
 import { isRoundingCollision } from "./long_integers.ts";
 import { endsWithId } from "../collections/index_keys.ts";
 import type { Collection, Index } from "../collections/mod.ts";
 import { valueOf } from "../entry.ts";
 import { endOfPrefix } from "../../values.ts";
+import { jointBuildsSince } from "../../version.ts";
 
 /** A build within one command. */
 interface Build {
   readonly tables: Tables;
   readonly collection: Collection;
   readonly index: Index;
-  /** The collection's indexes up to `index`, which share the limits of a record. */
-  readonly indexes: readonly Index[];
+  /** The position of `index` among the collection's indexes. Those up to there share the limits of a record. */
+  readonly at: number;
+}
+
+/** Why an index cannot be built. */
+interface Failed {
+  readonly index: Index;
+  readonly failure: BuildFailure;
 }
 
 /** Takes one step, which makes progress if the collection is due. */
@@ -42,8 +53,7 @@ export function takeStep(tables: Tables, name: string, nowMs: number): void {
     const collection = collections.get(name);
     const index = collection?.building;
     if (collection === undefined || index === undefined) return;
-    const indexes = collection.indexes.slice(0, collection.indexes.indexOf(index) + 1);
-    advance({ tables, collection, index, indexes }, nowMs);
+    advance({ tables, collection, index, at: collection.indexes.indexOf(index) }, nowMs);
   }
 }
 
@@ -56,7 +66,7 @@ function sweep(tables: Tables, name: string): void {
     collections.work.write(key);
     keys.push(key);
   }
-  for (const key of keys) writeReserved(tables, key, null);
+  deleteReserved(tables, keys);
 }
 
 /** Goes on until the step or the build ends. */
@@ -67,28 +77,46 @@ function advance(build: Build, nowMs: number): void {
   let progress: Progress = saved?.tag === tag ? saved : { tag, done: 0, phase: "purge", after: null };
   if (progress.phase === "purge") progress = purge(build, progress);
   const result = progress.phase === "purge" ? progress : fill(build, progress, nowMs);
-  if (result !== null && "phase" in result) writeReserved(tables, key, JSON.stringify(result));
-  else end(build, result);
+  if (result === null) keep(build, filledBy(build, progress));
+  else if ("failure" in result) fail(build, result);
+  else writeReserved(tables, key, JSON.stringify(result));
+}
+
+function filledBy({ collection, at }: Build, { joined = [] }: Progress): Index[] {
+  return collection.indexes.slice(at, at + 1 + joined.length);
+}
+
+/** Returns the tags of the indexes that join a fill which begins now. */
+function joiners({ tables: { store }, collection, at }: Build): string[] {
+  const tags: string[] = [];
+  if (!store.collections.hasVersion(jointBuildsSince)) return tags;
+  for (const { prefix, stored } of collection.indexes.slice(at + 1)) {
+    if (stored.failure !== undefined || store.entries.count(...boundsAfter(prefix, null)) > 0) break;
+    tags.push(stored.tag);
+  }
+  return tags;
 }
 
 function boundsAfter(prefix: string, after: string | null): [from: string, until: string] {
   return [after === null ? prefix : `${prefix}${after}\0`, endOfPrefix(prefix) as string];
 }
 
-function purge({ tables, collection: { records }, index, indexes }: Build, progress: Progress): Progress {
+function purge(build: Build, progress: Progress): Progress {
+  const { tables, collection, index, at } = build;
+  const indexes = collection.indexes.slice(0, at + 1);
   const { store, leases, expiries } = tables;
   const { work } = store.collections;
   const keysById = new Map<string, ReadonlySet<string>>();
   const keysOf = (id: string): ReadonlySet<string> => {
-    const record = records + id;
+    const record = collection.records + id;
     const value = leases.leaseOf(record) === 0 ? store.entry(record)?.value ?? null : null;
     work.parse(record, value);
-    const keys = new Set(entriesIn(store, indexes, record, value)?.[indexes.length - 1]?.map(({ key }) => key));
+    const keys = new Set(entriesIn(store, indexes, record, value)?.[at]?.map(({ key }) => key));
     keysById.set(id, keys);
     return keys;
   };
   const wrong: string[] = [];
-  let next: Progress = { ...progress, phase: "fill", after: null };
+  let next: Progress | undefined;
   for (const [key, entry] of store.entries.range(...boundsAfter(index.prefix, progress.after))) {
     const id = valueOf(entry);
     const isPermanent = leases.leaseOf(key) === 0 && expiries.expiryOf(key) === 0;
@@ -100,16 +128,19 @@ function purge({ tables, collection: { records }, index, indexes }: Build, progr
     next = { ...progress, after: key.slice(index.prefix.length) };
     break;
   }
-  for (const key of wrong) writeReserved(tables, key, null);
-  return next;
+  deleteReserved(tables, wrong);
+  if (next !== undefined) return next;
+  const joined = joiners(build);
+  return { ...progress, phase: "fill", after: null, ...joined.length > 0 && { joined } };
 }
 
 /** Returns null once all records have their entries. */
-function fill(build: Build, progress: Progress, nowMs: number): Progress | BuildFailure | null {
-  const { tables, collection, index, indexes } = build;
+function fill(build: Build, progress: Progress, nowMs: number): Progress | Failed | null {
+  const { tables, collection, index, at } = build;
   const { store, leases, expiries } = tables;
   const { records } = collection;
   const { work } = store.collections;
+  const indexes = collection.indexes.slice(0, at + filledBy(build, progress).length);
   const changes = new EntryChanges(tables);
   let { done } = progress;
   let id = "";
@@ -119,38 +150,48 @@ function fill(build: Build, progress: Progress, nowMs: number): Progress | Build
     // An expired record never comes back, so it cannot be a duplicate.
     if (entry !== null && !expiries.hasExpired(key, nowMs)) {
       id = key.slice(records.length);
-      if (leases.leaseOf(key) !== 0) return { code: "leased", id };
+      if (leases.leaseOf(key) !== 0) return { index, failure: { code: "leased", id } };
       const value = valueOf(entry);
       work.parse(key, value);
       const entries = entriesIn(store, indexes, key, value);
-      if (entries === null) return { code: "notAnObject", id };
-      if (entries.length < indexes.length) return { code: "unindexable", id };
-      changes.replace(collection, index, id, undefined, entries.at(-1));
+      if (entries === null) return { index, failure: { code: "notAnObject", id } };
+      const unfit = indexes[entries.length];
+      if (unfit !== undefined) {
+        return { index: entries.length > at ? unfit : index, failure: { code: "unindexable", id } };
+      }
+      for (let one = at; one < indexes.length; one++) {
+        changes.replace(collection, indexes[one] as Index, key, undefined, entries[one]);
+      }
       done++;
     }
     if (!work.isStepDone) continue;
     next = { ...progress, done, after: key.slice(records.length) };
     break;
   }
-  changes.sort();
-  const taken = changes.findTaken(nowMs);
-  const isRounded = taken !== null && isRoundingCollision(store, taken);
-  // Clients of release 0.16 would not see a failure with a new code, and declare the index again and again.
-  if (isRounded) return { code: "unindexable", id: taken.id, holder: taken.holder };
-  if (taken !== null) return { code: "taken", id: taken.id, holder: taken.holder };
-  if (store.exceedsQuota(changes.bytes)) return { code: "storeFull", id };
+  const taken = changes.findTaken(nowMs, "keys");
+  if (taken !== null) {
+    // Clients of release 0.16 would not see a failure with a new code, and declare the index again and again.
+    const code = isRoundingCollision(store, taken) ? "unindexable" : "taken";
+    return { index: taken.index, failure: { code, id: taken.id, holder: taken.holder } };
+  }
+  // The earlier indexes may fit without the last.
+  if (store.exceedsQuota(changes.bytes)) return { index: indexes.at(-1) as Index, failure: { code: "storeFull", id } };
   changes.apply();
   return next;
 }
 
-/** After a failure, the index is withdrawn, unless clients of release 0.15 already rely on it. */
-function end({ tables, collection: { name, catalog }, index: { stored } }: Build, failure: BuildFailure | null): void {
+function keep({ tables, collection: { name, catalog } }: Build, built: readonly Index[]): void {
+  const indexes = catalog.indexes.map((stored): StoredIndex =>
+    built.some((index) => index.stored === stored) ? { ...stored, ready: true, kept: true } : stored
+  );
+  saveCatalog(tables, name, { indexes, failures: catalog.failures });
+}
+
+/** The index is withdrawn, unless clients of release 0.15 already rely on it. */
+function fail({ tables, collection: { name, catalog } }: Build, { index: { stored }, failure }: Failed): void {
   const { indexes, failures } = catalog;
   const at = indexes.indexOf(stored);
-  if (failure === null || stored.ready) {
-    const ended = failure === null ? { ...stored, ready: true, kept: true } as const : { ...stored, failure };
-    return saveCatalog(tables, name, { indexes: indexes.with(at, ended), failures });
-  }
+  if (stored.ready) return saveCatalog(tables, name, { indexes: indexes.with(at, { ...stored, failure }), failures });
   const withdrawn = [...failures, { fields: stored.fields, unique: stored.unique, ...failure }];
   saveCatalog(tables, name, { indexes: indexes.toSpliced(at, 1), failures: withdrawn.slice(-maxFailures) });
 }

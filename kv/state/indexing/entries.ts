@@ -28,26 +28,48 @@ export interface RecordChange {
   readonly key: string;
   /** The value before the command; null if there was none. */
   readonly before: Value | null;
+  /** The value after it, if the last step has given one. That saves a lookup. */
+  after: Value | undefined;
   /** The last step that wrote it. */
   position: number;
 }
 
 /** An entry that a record needs. */
 interface Addition extends IndexEntry {
-  readonly index: Index;
-  readonly records: string;
   readonly id: string;
   readonly position: number;
+  /** Its place among all additions of the command. */
+  readonly serial: number;
 }
+
+/** What a command adds to one index. */
+interface Run {
+  readonly index: Index;
+  readonly records: string;
+  readonly additions: Addition[];
+}
+
+/** An entry that the record `holder` has too. */
+type Taken = Addition & Omit<Run, "additions"> & { readonly holder: string };
 
 const none: readonly IndexEntry[] = [];
 
 /** Sets or deletes a reserved key, regardless of the quota. The key loses any lifetime from before the declaration. */
-export function writeReserved({ store, leases, expiries }: Tables, key: string, value: string | null): void {
-  if (value === null) store.delete(key);
-  else store.putUnlimited(key, value);
-  if (leases.keyCount > 0) leases.attach(key, 0);
-  if (expiries.size > 0) expiries.set(key, 0);
+export function writeReserved(tables: Tables, key: string, value: string | null): void {
+  if (value === null) tables.store.delete(key);
+  else tables.store.putUnlimited(key, value);
+  endLifetimes(tables, [key]);
+}
+
+/** Like {@link writeReserved}, for the deletion of ascending keys. */
+export function deleteReserved(tables: Tables, keys: readonly string[]): void {
+  tables.store.deleteAll(keys);
+  endLifetimes(tables, keys);
+}
+
+function endLifetimes({ leases, expiries }: Tables, keys: readonly string[]): void {
+  if (leases.keyCount > 0) { for (const key of keys) leases.attach(key, 0); }
+  if (expiries.size > 0) { for (const key of keys) expiries.set(key, 0); }
 }
 
 /** Like `entriesOf`, but returns null for anything but a JSON object. Counts the work, except that of parsing. */
@@ -64,13 +86,18 @@ export function entriesIn(
   return entries;
 }
 
-/** The entries that a command removes and adds. */
+/** The entries that a command removes and adds. They are checked and written in key order, as one sorted run. */
 export class EntryChanges {
   /** How much they add to `Store.bytes`. It is complete after {@link findTaken}. */
   bytes = 0;
   readonly #tables: Tables;
   #removed: Set<string> | undefined;
-  #added: Addition[] = [];
+  /** By the prefix of the index. Each is sorted alone, because its entries often ascend already. */
+  readonly #runs = new Map<string, Run>();
+  #additionCount = 0;
+  /** The additions that the store lacks. */
+  readonly #keys: string[] = [];
+  readonly #ids: string[] = [];
 
   constructor(tables: Tables) {
     this.#tables = tables;
@@ -80,15 +107,17 @@ export class EntryChanges {
   replace(
     { records }: Collection,
     index: Index,
-    id: string,
+    record: string,
     old: readonly IndexEntry[] = none,
     next: readonly IndexEntry[] = none,
     position = 0,
   ): void {
     const { store } = this.#tables;
+    const id = record.slice(records.length);
     const removed = without(old, next);
     const added = without(next, old);
-    store.collections.work.changeEntries(records + id, [...removed, ...added]);
+    store.collections.work.changeEntries(record, removed);
+    store.collections.work.changeEntries(record, added);
     for (const { key, isUnique } of removed) {
       const mayLack = isUnique || !index.isKept;
       if (mayLack && store.entry(key)?.value !== id) continue;
@@ -96,50 +125,59 @@ export class EntryChanges {
       this.#removed.add(key);
       this.bytes -= store.bytesOf(key, id);
     }
+    if (added.length === 0) return;
+    if (!this.#runs.has(index.prefix)) this.#runs.set(index.prefix, { index, records, additions: [] });
+    const { additions } = this.#runs.get(index.prefix) as Run;
     for (const { key, isUnique } of added) {
-      this.#added.push({ key, isUnique, index, records, id, position });
+      additions.push({ key, isUnique, id, position, serial: this.#additionCount++ });
     }
   }
 
-  /** Many lookups and writes are faster in key order. Entries with equal keys keep their order. */
-  sort(): void {
-    this.#added.sort((left, right) => left.key < right.key ? -1 : Number(left.key > right.key));
+  /**
+   * Call it once, after all replacements. Returns the first entry that another record has too, in the order of the keys or
+   * of the replacements; null if there is none.
+   */
+  findTaken(nowMs: number, order: "keys" | "replacements"): Taken | null {
+    let first: Taken | null = null;
+    for (const prefix of [...this.#runs.keys()].sort()) {
+      const { index, records, additions } = this.#runs.get(prefix) as Run;
+      // Entries with equal keys keep their order.
+      additions.sort((left, right) => left.key < right.key ? -1 : Number(left.key !== right.key));
+      let previous: Addition | undefined;
+      for (const addition of additions) {
+        const isRepeated = addition.isUnique && addition.key === previous?.key;
+        const holder = isRepeated ? previous?.id : this.#add(addition, index, records, nowMs);
+        previous = addition;
+        if (holder === undefined || (first !== null && first.serial < addition.serial)) continue;
+        first = { ...addition, index, records, holder };
+        if (order === "keys") return first;
+      }
+    }
+    return first;
   }
 
-  /** Call it once, after all replacements. Returns an entry that another record has too, or null. */
-  findTaken(nowMs: number): (Addition & { readonly holder: string }) | null {
+  /** Returns the id of a live record that has the entry instead, if there is one. */
+  #add({ key, isUnique, id }: Addition, index: Index, records: string, nowMs: number): string | undefined {
     const { store, expiries } = this.#tables;
-    const missing: Addition[] = [];
-    let claims: Map<string, string> | undefined;
-    for (const addition of this.#added) {
-      const { key, isUnique, index, records, id } = addition;
-      if (isUnique) {
-        const holder = claims?.get(key);
-        if (holder !== undefined) return { ...addition, holder };
-        claims ??= new Map();
-        claims.set(key, id);
-      }
-      // A value that moves to another record is written once.
-      const isFreed = isUnique && this.#removed?.delete(key) === true;
-      const mayExist = !isFreed && (isUnique || !index.isKept);
-      const holder = mayExist ? store.entry(key)?.value : undefined;
-      if (holder === id) continue;
-      if (isUnique && typeof holder === "string" && endsWithId(holder, 0)) {
-        const isLive = store.versionOf(records + holder) > 0 && !expiries.hasExpired(records + holder, nowMs);
-        if (isLive) return { ...addition, holder };
-      }
-      this.bytes += store.bytesOf(key, id) - (holder === undefined ? 0 : store.bytesOf(key, holder));
-      missing.push(addition);
+    // A value that moves to another record is written once.
+    const isFreed = isUnique && this.#removed?.delete(key) === true;
+    const mayExist = !isFreed && (isUnique || !index.isKept);
+    const holder = mayExist ? store.entry(key)?.value : undefined;
+    if (holder === id) return undefined;
+    if (isUnique && typeof holder === "string" && endsWithId(holder, 0)) {
+      const isLive = store.versionOf(records + holder) > 0 && !expiries.hasExpired(records + holder, nowMs);
+      if (isLive) return holder;
     }
-    this.#added = missing;
-    return null;
+    this.bytes += store.bytesOf(key, id) - (holder === undefined ? 0 : store.bytesOf(key, holder));
+    this.#keys.push(key);
+    this.#ids.push(id);
+    return undefined;
   }
 
-  /** Writes in key order. */
   apply(): void {
-    this.sort();
-    for (const key of [...this.#removed ?? []].sort()) writeReserved(this.#tables, key, null);
-    for (const { key, id } of this.#added) writeReserved(this.#tables, key, id);
+    if (this.#removed !== undefined) deleteReserved(this.#tables, [...this.#removed].sort());
+    for (const [at, key] of this.#keys.entries()) this.#tables.store.putUnlimited(key, this.#ids[at] as string);
+    endLifetimes(this.#tables, this.#keys);
   }
 }
 
@@ -159,12 +197,12 @@ export function settle(
   const { store, leases } = tables;
   const { work } = store.collections;
   const entries = new EntryChanges(tables);
-  for (const { name, key, before, position } of changes) {
+  for (const change of changes) {
+    const { name, key, before, position } = change;
     // No command that writes records removes their catalog.
     const collection = store.collections.get(name) as Collection;
     const { indexes } = collection;
-    const id = key.slice(name.length + 1);
-    const after = store.entry(key)?.value ?? null;
+    const after = change.after ?? store.entry(key)?.value ?? null;
     const indexed = indexes.length === 0 ? null : before;
     work.parse(key, indexed);
     work.parse(key, after);
@@ -178,11 +216,11 @@ export function settle(
     }
     const old = entriesIn(store, indexes, key, indexed);
     for (let at = 0; at < indexes.length; at++) {
-      entries.replace(collection, indexes[at] as Index, id, old?.[at], next?.[at], position);
+      entries.replace(collection, indexes[at] as Index, key, old?.[at], next?.[at], position);
     }
     if (work.isExceeded) return refused("tooMuchWork", position);
   }
-  const taken = entries.findTaken(nowMs);
+  const taken = entries.findTaken(nowMs, "replacements");
   if (taken === null) return entries;
   const { position, index, records, holder } = taken;
   const label = labelOf(index.stored);
@@ -196,15 +234,14 @@ export function settle(
  */
 export function removeEntries(tables: Tables, collection: Collection, key: string, mayRefuse: boolean): boolean {
   const { store } = tables;
-  const { indexes, records } = collection;
+  const { indexes } = collection;
   if (indexes.length === 0) return true;
-  const id = key.slice(records.length);
   const value = store.entry(key)?.value ?? null;
   store.collections.work.parse(key, value);
   if (mayRefuse && store.collections.work.isExceeded) return false;
   const entries = new EntryChanges(tables);
   for (const [at, old] of entriesIn(store, indexes, key, value)?.entries() ?? []) {
-    entries.replace(collection, indexes[at] as Index, id, old);
+    entries.replace(collection, indexes[at] as Index, key, old);
   }
   entries.apply();
   return true;

@@ -9,6 +9,8 @@ import assert from "node:assert/strict";
 import type { Operation } from "../../../../kv/operations/mod.ts";
 import type { WriteStep } from "../../../../kv/operations/steps.ts";
 import { type Definition, encodeValue, specOf } from "../../../../kv/state/collections/index_keys.ts";
+import { isDerived } from "../../../../kv/state/collections/internal_keys.ts";
+import { foreignKeysSince } from "../../../../kv/version.ts";
 import { parseRefusal } from "../../../../kv/state/collections/refusals.ts";
 import type { Outcome } from "../../../../kv/state/store.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
@@ -206,10 +208,11 @@ export function runModel(seed: number, commands: number, seen = new Map<string, 
   const note = (name: string, count = 1): unknown => seen.set(name, (seen.get(name) ?? 0) + count);
   const driver = new Driver(10, { maxBytes: seed % 3 === 0 ? 9_000 : 1e9 });
   const next = generatorOf(random, driver);
+  const version = seed % 4 < 2 ? 11 : 12;
   const switchAt = random.integer(60);
   let twin = driver.restarted();
   for (let at = 0; at < commands; at++) {
-    if (at === switchAt) { for (const one of [driver, twin]) one.switchTo(11); }
+    if (at === switchAt) { for (const one of [driver, twin]) one.switchTo(version); }
     const operation = next();
     if (at < switchAt && operation.kind.endsWith("Indexes")) continue;
     if (random.chance(0.02)) twin = driver.restarted();
@@ -249,6 +252,7 @@ export function runModel(seed: number, commands: number, seen = new Map<string, 
   const indexes = driver.catalog("c")?.indexes;
   assert(indexes?.every(({ kept, failure }) => kept || failure) ?? true, `seed ${seed}: a build is unfinished`);
   for (const key of indexes === undefined ? [] : driver.keys("c@i/")) {
+    if (version >= foreignKeysSince && !isDerived(key, driver.store.read(key).value)) continue;
     assert(indexes?.some(({ tag }) => key.startsWith(`c@i/${tag}/`)), `seed ${seed}: ${key} is left over`);
   }
   checkQueries(driver, random);
