@@ -12,7 +12,7 @@ import { setThresholds } from "../../support/thresholds.ts";
 
 const minimumBytes = 40_000;
 const value = "v".repeat(10_000);
-/** A store of 800 kB, and so a default threshold of 200 kB. */
+/** A store of 800 kB, and so a default threshold of 320 kB. */
 const keys = 80;
 
 /** A store on one server. */
@@ -35,7 +35,12 @@ async function startPlain(simulation: Simulation, maxRaftState: number | undefin
 }
 
 async function startSharded(simulation: Simulation, maxRaftState: number | undefined): Promise<Store> {
-  const world = new ShardedWorld(simulation, { groups: [1], servers: 1, maxRaftState: maxRaftState ?? null });
+  const world = new ShardedWorld(simulation, {
+    groups: [1],
+    servers: 1,
+    hashTags: true,
+    maxRaftState: maxRaftState ?? null,
+  });
   world.startAll();
   await world.controller().join(world.groups(1));
   return {
@@ -80,12 +85,22 @@ for (const [name, start] of Object.entries({ "a store": startPlain, "a shard gro
       });
     });
 
-  test("waits for a quarter of its snapshot by default, also after a restart", undefined, async (store, next) => {
-    assertDueAt(await next(), store.snapshotBytes() / 4);
+  test("lets a cheap log reach the default threshold, also after a restart", undefined, async (store, next) => {
+    assertDueAt(await next(), store.snapshotBytes() / 4 + 3 * minimumBytes);
     const snapshotBytes = store.snapshotBytes();
     await store.restart();
     await store.clerk.get("key/0");
-    assertDueAt(await next(), snapshotBytes / 4);
+    assertDueAt(await next(), snapshotBytes / 4 + 3 * minimumBytes);
+  });
+
+  test("counts each write of a transaction toward a snapshot", undefined, async (store) => {
+    const puts = Array.from({ length: 100 }, (_, at) => ({ kind: "put", key: `{tag}/${at}`, value: "" } as const));
+    let bytesBefore: number;
+    do {
+      bytesBefore = store.logBytes();
+      await store.clerk.txn({ then: puts });
+    } while (store.logBytes() > bytesBefore);
+    assert(bytesBefore < 1.2 * minimumBytes, `${bytesBefore} bytes of log`);
   });
 
   test("that has shrunk does not wait for a quarter of its old size", undefined, async (store, next) => {
