@@ -1,95 +1,211 @@
 /**
- * The bytes of a record in a slab. They never leave the process, so the format may change in any release.
+ * The bytes of records and prefixes in a slab. They never leave the process, so the format may change in any release.
  *
- * | bytes | content |
+ * | bytes of a record | content |
  * |---|---|
- * | 2 | the size of the record |
- * | 2 | twice the number of code units in the key, plus 1 if the key is *wide* |
- * | 1 per code unit, or 2 if wide | the key |
+ * | 2 | twice the size of the record, plus 1 if *spare* bytes follow it; the first two of those hold their number |
+ * | 2 | twice the size of the suffix, plus 1 unless the whole key is ASCII |
+ * | 4 | the offset of the key's prefix |
+ * | any | the *suffix*: the rest of the key |
  * | the rest | the item, as its codec wrote it |
  *
- * A key is wide if it has a code unit above 255. Keys are not in UTF-8, because they are ordered by code units, and
- * because the bound of a range may contain a lone surrogate. Numbers are little-endian.
+ * | bytes of a prefix | content |
+ * |---|---|
+ * | 2 | the size of the text |
+ * | 2 | the number of live records that use it. No pass reads this, so it may change in a pinned slab |
+ * | any | the text |
+ *
+ * Keys are in the code of `key_code.ts`, and a prefix may end within a code unit. Numbers are little-endian.
  *
  * @module
  */
+import { readCode, writeCode } from "./key_code.ts";
 import { decodeLatin1 } from "../../../raft/common/encoding/latin1.ts";
 
-const keyLengthField = 2;
-const headBytes = 4;
+const suffixField = 2;
+const prefixField = 4;
+export const recordHeadBytes = 8;
 
-/** Up to this size, both fields of the head fit into 16 bits. */
+const usersField = 2;
+export const prefixHeadBytes = 4;
+
+/** Each slab begins with an empty prefix, so that a record that uses it can be read without another cache miss. */
+export const emptyPrefix = 0;
+
+/** Up to this size, counting the whole key, the fields of both heads fit into 16 bits. */
 export const maxRecordBytes = 0x7fff;
 
-const wideUnit = /[\u0100-\uffff]/;
-
-/** Returns the size of a record without its item. */
-export function keyedSizeOf(key: string): number {
-  return headBytes + (wideUnit.test(key) ? 2 : 1) * key.length;
-}
-
-/** Returns the size of the record at an offset. */
+/** Returns the size of the record at an offset, without its spare bytes. */
 export function recordSize(bytes: Uint8Array, record: number): number {
-  return readUint16(bytes, record);
+  return readUint16(bytes, record) >>> 1;
 }
 
-export function setRecordSize(bytes: Uint8Array, record: number, size: number): void {
-  writeUint16(bytes, record, size);
+export function spareSize(bytes: Uint8Array, record: number): number {
+  const field = readUint16(bytes, record);
+  return (field & 1) === 0 ? 0 : readUint16(bytes, record + (field >>> 1));
+}
+
+/** A single spare byte cannot hold its number, and becomes dead. */
+export function setRecordSize(bytes: Uint8Array, record: number, size: number, spare: number): void {
+  const hasSpare = spare >= 2;
+  writeUint16(bytes, record, 2 * size + (hasSpare ? 1 : 0));
+  if (hasSpare) writeUint16(bytes, record + size, spare);
+}
+
+export function suffixSize(bytes: Uint8Array, record: number): number {
+  return readUint16(bytes, record + suffixField) >>> 1;
+}
+
+export function hasAsciiKey(bytes: Uint8Array, record: number): boolean {
+  return ((bytes[record + suffixField] ?? 0) & 1) === 0;
+}
+
+export function setSuffixSize(bytes: Uint8Array, record: number, size: number, isAscii: boolean): void {
+  writeUint16(bytes, record + suffixField, 2 * size + (isAscii ? 0 : 1));
 }
 
 /** Returns the offset of a record's item. */
 export function itemOffset(bytes: Uint8Array, record: number): number {
-  const field = readUint16(bytes, record + keyLengthField);
-  return record + headBytes + ((field >>> 1) << (field & 1));
+  return record + recordHeadBytes + suffixSize(bytes, record);
 }
 
-export function writeKey(bytes: Uint8Array, record: number, key: string): void {
-  const isWide = wideUnit.test(key);
-  const start = record + headBytes;
-  writeUint16(bytes, record + keyLengthField, 2 * key.length + Number(isWide));
-  for (let at = 0; at < key.length; at++) {
-    if (isWide) writeUint16(bytes, start + 2 * at, key.charCodeAt(at));
-    else bytes[start + at] = key.charCodeAt(at);
+/** Returns the offset of a record's prefix. */
+export function prefixOf(bytes: Uint8Array, record: number): number {
+  return readInt32(bytes, record + prefixField);
+}
+
+export function setPrefix(bytes: Uint8Array, record: number, prefix: number): void {
+  writeInt32(bytes, record + prefixField, prefix);
+}
+
+/** Returns the size of the text of the prefix at an offset. */
+export function prefixSize(bytes: Uint8Array, prefix: number): number {
+  return prefix === emptyPrefix ? 0 : readUint16(bytes, prefix);
+}
+
+export function setPrefixSize(bytes: Uint8Array, prefix: number, size: number): void {
+  writeUint16(bytes, prefix, size);
+}
+
+/** Changes the number of records that use a prefix, and returns it. */
+export function addUsers(bytes: Uint8Array, prefix: number, added: number): number {
+  const users = readUint16(bytes, prefix + usersField) + added;
+  writeUint16(bytes, prefix + usersField, users);
+  return users;
+}
+
+/** The code of the *sought key*, to which records are compared. */
+export const sought: Uint8Array = new Uint8Array(3 * maxRecordBytes);
+/** A write seeks its key several times. */
+let soughtKey = "";
+let soughtKeySize = 0;
+
+/** Sets the sought key, and returns its size. A very long one is cut, but stays longer than the key of any record. */
+export function seek(key: string): number {
+  if (key === soughtKey) return soughtKeySize;
+  const length = Math.min(key.length, maxRecordBytes);
+  let at = 0;
+  for (; at < length; at++) {
+    const unit = key.charCodeAt(at);
+    if (unit >= 0x80) break;
+    sought[at] = unit;
   }
+  soughtKey = key;
+  soughtKeySize = at === length ? length : writeCode(key, at, length, sought, at);
+  return soughtKeySize;
 }
 
-export function readKey(bytes: Uint8Array, record: number): string {
-  const field = readUint16(bytes, record + keyLengthField);
-  const length = field >>> 1;
-  const start = record + headBytes;
-  if ((field & 1) === 0) return readNarrowKey(bytes, start, length);
-  const units: number[] = [];
-  for (let at = 0; at < length; at++) units.push(readUint16(bytes, start + 2 * at));
-  return String.fromCharCode(...units);
+/** Returns the first position from `from` on at which the bytes at `start` differ from the sought key, up to `until`. */
+function firstDifference(bytes: Uint8Array, start: number, from: number, until: number): number {
+  let at = from;
+  while (at < until && bytes[start + at] === sought[at]) at++;
+  return at;
+}
+
+/** Returns the number of bytes that a prefix shares with the sought key. */
+export function sharedWithPrefix(bytes: Uint8Array, prefix: number, soughtSize: number): number {
+  return firstDifference(bytes, prefix + prefixHeadBytes, 0, Math.min(prefixSize(bytes, prefix), soughtSize));
+}
+
+/**
+ * Compares a record's key with the sought key, given that their first `from` bytes are equal. Returns 0 if the keys are
+ * equal. Otherwise returns 1 plus the number of bytes that they share, negated if the record's key is the lesser.
+ */
+export function compareKey(bytes: Uint8Array, record: number, soughtSize: number, from: number): number {
+  const prefix = prefixOf(bytes, record);
+  const cut = prefixSize(bytes, prefix);
+  const size = cut + suffixSize(bytes, record);
+  const shorter = Math.min(size, soughtSize);
+  let start = prefix + prefixHeadBytes;
+  let at = firstDifference(bytes, start, from, Math.min(cut, soughtSize));
+  if (at >= cut) {
+    start = record + recordHeadBytes - cut;
+    at = firstDifference(bytes, start, at, shorter);
+  }
+  if (at < shorter) return (bytes[start + at] ?? 0) < (sought[at] ?? 0) ? -1 - at : 1 + at;
+  if (size === soughtSize) return 0;
+  return size < soughtSize ? -1 - shorter : 1 + shorter;
 }
 
 /** One array for each length of a short key, for which a loop is faster than a call of native code. */
 const shortKeyUnits = Array.from({ length: 25 }, (_, length) => Array.from({ length }, () => 0));
 
-function readNarrowKey(bytes: Uint8Array, start: number, length: number): string {
-  const units = shortKeyUnits[length];
-  if (units === undefined) return decodeLatin1(bytes, start, start + length);
-  for (let at = 0; at < length; at++) units[at] = bytes[start + at] ?? 0;
-  return String.fromCharCode(...units);
+/** Where the two parts of any other key are joined. A range finds its prefix already there. */
+const joined = new Uint8Array(maxRecordBytes);
+let joinedSlab: Uint8Array | null = null;
+let joinedPrefix = 0;
+
+export function readKey(bytes: Uint8Array, record: number): string {
+  const prefix = prefixOf(bytes, record);
+  const cut = prefixSize(bytes, prefix);
+  const size = cut + suffixSize(bytes, record);
+  const prefixStart = prefix + prefixHeadBytes;
+  const suffixStart = record + recordHeadBytes;
+  const isAscii = hasAsciiKey(bytes, record);
+  if (isAscii && size < shortKeyUnits.length) {
+    const units = shortKeyUnits[size] as number[];
+    for (let at = 0; at < cut; at++) units[at] = bytes[prefixStart + at] ?? 0;
+    for (let at = cut; at < size; at++) units[at] = bytes[suffixStart - cut + at] ?? 0;
+    return String.fromCharCode(...units);
+  }
+  if (isAscii && cut === 0) return decodeLatin1(bytes, suffixStart, suffixStart + size);
+  if (bytes !== joinedSlab || prefix !== joinedPrefix) {
+    copyBytes(bytes, prefixStart, cut, joined, 0);
+    joinedSlab = bytes;
+    joinedPrefix = prefix;
+  }
+  copyBytes(bytes, suffixStart, size - cut, joined, cut);
+  return isAscii ? decodeLatin1(joined, 0, size) : readCode(joined, size);
 }
 
-/**
- * Compares a record's key with `key`, given that their first `from` code units are equal. Returns 0 if the keys are
- * equal. Otherwise returns 1 plus the length of their common prefix, negated if the record's key is the lesser.
- */
-export function compareKey(bytes: Uint8Array, record: number, key: string, from: number): number {
-  const field = readUint16(bytes, record + keyLengthField);
-  const length = field >>> 1;
-  const isWide = (field & 1) === 1;
-  const start = record + headBytes;
-  const shorter = Math.min(length, key.length);
-  for (let at = from; at < shorter; at++) {
-    const unit = isWide ? readUint16(bytes, start + 2 * at) : bytes[start + at] ?? 0;
-    const sought = key.charCodeAt(at);
-    if (unit !== sought) return unit < sought ? -1 - at : 1 + at;
-  }
-  if (length === key.length) return 0;
-  return length < key.length ? -1 - shorter : 1 + shorter;
+/** Up to this size, a loop is faster than creating a subarray. */
+const maxLoopBytes = 32;
+
+export function copyBytes(source: Uint8Array, start: number, size: number, target: Uint8Array, offset: number): void {
+  if (size > maxLoopBytes) target.set(source.subarray(start, start + size), offset);
+  else for (let at = 0; at < size; at++) target[offset + at] = source[start + at] ?? 0;
+}
+
+/** A slot has this size. Slots run backward from the end of their buffer, so that they grow towards the records. */
+export const slotBytes = 4;
+
+export function readSlot(slots: Uint8Array, position: number): number {
+  return readInt32(slots, slots.length - slotBytes * (position + 1));
+}
+
+export function writeSlot(slots: Uint8Array, position: number, slot: number): void {
+  writeInt32(slots, slots.length - slotBytes * (position + 1), slot);
+}
+
+/** Moves the slots from `from` up to `until` by one position. */
+export function shiftSlots(slots: Uint8Array, from: number, until: number, by: 1 | -1): void {
+  const start = slots.length - slotBytes * until;
+  if (from < until) slots.copyWithin(start - by * slotBytes, start, slots.length - slotBytes * from);
+}
+
+export function copySlots(source: Uint8Array, count: number, target: Uint8Array): void {
+  const size = slotBytes * count;
+  copyBytes(source, source.length - size, size, target, target.length - size);
 }
 
 // A DataView would be another object for each slab, and another cache miss for each access.

@@ -1,5 +1,5 @@
 /**
- * Remembers where keys were last found in their leaves. The records of a leaf are far apart, so each of the seven steps
+ * Remembers where keys were last found in their leaves. The records of a leaf are far apart, so each of the steps
  * of a binary search misses the processor's cache. With a right hint, the first step is the last.
  *
  * Invariant: **a hint only chooses the first step of a search.** A stale one, or that of another key, costs one more
@@ -8,13 +8,13 @@
  * @module
  */
 
-/** The table has 2^19 hints of one byte, which covers the popular keys of a large store. */
+/** The table has 2^19 hints of two bytes, which covers the popular keys of a large store. */
 const slotBits = 19;
 /** Only this many code units are hashed. Keys differ most at their end. */
 const hashedUnits = 24;
 
 /** Allocated when a key is first found in a packed leaf, so a small store does not pay for it. */
-let positions: Uint8Array | undefined;
+let positions: Uint16Array | undefined;
 
 /** Returns the place of a key's hint. */
 export function hintSlotOf(key: string): number {
@@ -35,6 +35,6 @@ export function firstProbe(slot: number, size: number): number {
 
 /** Records where a key was found. */
 export function remember(slot: number, position: number): void {
-  positions ??= new Uint8Array(2 ** slotBits);
+  positions ??= new Uint16Array(2 ** slotBits);
   positions[slot] = position + 1;
 }

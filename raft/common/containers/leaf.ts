@@ -7,13 +7,21 @@
 /** Identifies the map that may change a node in place. */
 export type Owner = Record<never, never>;
 
+/** Ascending keys to be set. */
+export interface Run<Item> {
+  readonly keys: readonly string[];
+  readonly items: readonly Item[];
+  /** Receives the items that are replaced. */
+  readonly previous: (Item | undefined)[];
+}
+
 /** A node that holds entries, in ascending order of their keys. Positions count from 0. */
 export interface Leaf<Item> {
   readonly isLeaf: true;
   readonly owner: Owner;
   /** Number of entries. */
   readonly size: number;
-  /** The size beyond which an insertion splits the leaf; at least 4. */
+  /** The size beyond which a write splits the leaf; at least 4. It may depend on the entries. */
   readonly maxSize: number;
   /** Returns the position of a key. If the key is missing, returns `~position` of the place where it belongs. */
   search(key: string): number;
@@ -23,6 +31,8 @@ export interface Leaf<Item> {
   /** Replaces the item of `key`, which is at `position`. */
   replace(position: number, key: string, item: Item): void;
   insert(position: number, key: string, item: Item): void;
+  /** Sets a part of a run. Returns the leaves that take this one's place, of which it may be one. */
+  setRun(run: Run<Item>, from: number, until: number): readonly Leaf<Item>[];
   remove(position: number): void;
   /** Removes the entries at ascending positions. */
   removeAll(positions: readonly number[]): void;
@@ -30,7 +40,8 @@ export interface Leaf<Item> {
   // The results of these three methods replace their sources in the map. Views may still read the sources.
   copy(owner: Owner): Leaf<Item>;
   concat(right: this, owner: Owner): Leaf<Item>;
-  split(position: number, owner: Owner): readonly [left: Leaf<Item>, right: Leaf<Item>];
+  /** Returns two halves. */
+  split(owner: Owner): readonly [left: Leaf<Item>, right: Leaf<Item>];
 
   /** Called when a single pass is created that will read this leaf. */
   pin(): void;
@@ -86,6 +97,20 @@ class ArrayLeaf<Item> implements Leaf<Item> {
     insertAt(this.#items, position, item);
   }
 
+  setRun({ keys, items, previous }: Run<Item>, from: number, until: number): readonly Leaf<Item>[] {
+    for (let at = from; at < until; at++) {
+      const key = keys[at] as string;
+      const position = this.search(key);
+      if (position < 0) this.insert(~position, key, items[at] as Item);
+      else {
+        previous[at] = this.itemAt(position);
+        this.replace(position, key, items[at] as Item);
+      }
+    }
+    if (this.size <= this.maxSize) return [this];
+    return evenRanges(this.size, this.maxSize).map(([start, end]) => this.#slice(start, end, this.owner));
+  }
+
   remove(position: number): void {
     this.#keys.splice(position, 1);
     this.#items.splice(position, 1);
@@ -103,7 +128,8 @@ class ArrayLeaf<Item> implements Leaf<Item> {
     return new ArrayLeaf(owner, this.#keys.concat(right.#keys), this.#items.concat(right.#items));
   }
 
-  split(position: number, owner: Owner): readonly [Leaf<Item>, Leaf<Item>] {
+  split(owner: Owner): readonly [Leaf<Item>, Leaf<Item>] {
+    const position = this.size >>> 1;
     return [this.#slice(0, position, owner), this.#slice(position, this.size, owner)];
   }
 
@@ -116,16 +142,22 @@ class ArrayLeaf<Item> implements Leaf<Item> {
   }
 }
 
+/** Cuts `size` positions into the fewest ranges of at most `maxSize`, which are about equal. */
+export function evenRanges(size: number, maxSize: number): (readonly [start: number, end: number])[] {
+  const length = Math.ceil(size / maxSize);
+  return Array.from({ length }, (_, at) => [Math.floor(at * size / length), Math.floor((at + 1) * size / length)]);
+}
+
 /** Like {@link Leaf.search}, for an ascending array. */
 export function searchKeys(keys: readonly string[], key: string): number {
   const position = lowerBound(keys, key);
   return position < keys.length && keys[position] === key ? position : ~position;
 }
 
-/** Returns the index of the first element >= `key`. */
-export function lowerBound(keys: readonly string[], key: string): number {
-  let low = 0;
-  let high = keys.length;
+/** Returns the index of the first element >= `key`, or `until` if there is none from `from` up to there. */
+export function lowerBound(keys: readonly string[], key: string, from = 0, until: number = keys.length): number {
+  let low = from;
+  let high = until;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if ((keys[middle] ?? "") < key) low = middle + 1;

@@ -17,7 +17,7 @@
  *
  * @module
  */
-import { arrayLeaf, insertAt, type Leaf, lowerBound, type Owner } from "./leaf.ts";
+import { arrayLeaf, evenRanges, insertAt, type Leaf, lowerBound, type Owner, type Run } from "./leaf.ts";
 import { invariant } from "../../core/invariant.ts";
 
 /** An immutable view of an {@link OrderedMap}. */
@@ -181,7 +181,7 @@ export class OrderedMap<Item> {
   set(key: string, value: Item): Item | undefined {
     const found = this.#foundLeaf;
     this.#foundLeaf = null;
-    if (found !== null && key === this.#foundKey) {
+    if (found !== null && key === this.#foundKey && found.size <= found.maxSize) {
       const replaced = found.itemAt(this.#foundAt, key);
       found.replace(this.#foundAt, key, value);
       return replaced;
@@ -196,9 +196,15 @@ export class OrderedMap<Item> {
     return previous;
   }
 
-  /** Like {@link set} for each key. The keys must ascend. Returns the previous values. */
+  /** Like {@link set} for each key. The keys must ascend. It visits each node once. Returns the previous values. */
   setAll(keys: readonly string[], values: readonly Item[]): (Item | undefined)[] {
-    return keys.map((key, at) => this.set(key, values[at] as Item));
+    const previous = new Array<Item | undefined>(keys.length).fill(undefined);
+    if (keys.length === 0) return previous;
+    this.#foundLeaf = null;
+    let nodes = this.#setRun(this.#own(this.#root), { keys, items: values, previous }, 0, keys.length);
+    while (nodes.length > 1) nodes = this.#branchesOver(nodes);
+    this.#root = nodes[0] as Node<Item>;
+    return previous;
   }
 
   /** Adds a leaf, which must have keys, all of them greater than those of the map. */
@@ -306,16 +312,16 @@ export class OrderedMap<Item> {
     const right = children[at + 1];
     const separator = separators[at];
     if (left === undefined || right === undefined || separator === undefined) return;
-    const isMerge = widthOf(left) + widthOf(right) <= maxMergedShare * maxWidthOf(left);
     const owner = this.#owner;
     if (left.isLeaf && right.isLeaf) {
       const both = left.concat(right, owner);
-      const leaves = isMerge ? [both] : both.split(both.size >>> 1, owner);
+      const leaves = both.size <= maxMergedShare * both.maxSize ? [both] : both.split(owner);
       children.splice(at, 2, ...leaves);
       separators.splice(at, 1, ...leaves.slice(1).map((leaf) => leaf.keyAt(0)));
     } else if (!left.isLeaf && !right.isLeaf) {
       const below = left.children.concat(right.children);
       const between = left.separators.concat(separator, right.separators);
+      const isMerge = below.length <= maxMergedShare * maxBranchWidth;
       const cut = isMerge ? below.length : below.length >>> 1;
       const first = this.#newBranch(between.slice(0, cut - 1), below.slice(0, cut));
       const second = this.#newBranch(between.slice(cut), below.slice(cut));
@@ -357,22 +363,55 @@ export class OrderedMap<Item> {
     if (found >= 0) {
       this.#previous = leaf.itemAt(found, key);
       leaf.replace(found, key, value);
-      return null;
+      return this.#splitIfWide(leaf);
     }
-    const isFull = size >= leaf.maxSize;
     // Keys are often inserted in ascending order, as during a restore. So if the new key is the greatest of the map,
     // split just before it, which leaves the left leaf full. In any other leaf, that would give each of a series of
     // descending keys a leaf of its own.
-    if (isFull && isGreatest) {
+    if (isGreatest && size >= leaf.maxSize) {
       const right = this.#emptyLeaf(this.#owner);
       right.insert(0, key, value);
       // A copy drops the capacity that arrays gain as they grow.
       return { left: leaf.copy(this.#owner), separator: key, right };
     }
     leaf.insert(~found, key, value);
-    if (!isFull) return null;
-    const [left, right] = leaf.split(leaf.size >>> 1, this.#owner);
+    return this.#splitIfWide(leaf);
+  }
+
+  #splitIfWide(leaf: Leaf<Item>): Split<Item> | null {
+    if (leaf.size <= leaf.maxSize) return null;
+    const [left, right] = leaf.split(this.#owner);
     return { left, separator: right.keyAt(0), right };
+  }
+
+  /** Sets a part of a run in or below an owned node. Returns the nodes that take its place. */
+  #setRun(node: Node<Item>, run: Run<Item>, from: number, until: number): readonly Node<Item>[] {
+    if (node.isLeaf) return node.setRun(run, from, until);
+    const { separators, children } = node;
+    for (let start = from; start < until;) {
+      const position = upperBound(separators, run.keys[start] as string);
+      const bound = separators[position];
+      const end = bound === undefined ? until : lowerBound(run.keys, bound, start + 1, until);
+      const child = this.#ownChild(node, position);
+      node.size -= child.size;
+      const nodes = this.#setRun(child, run, start, end);
+      children[position] = nodes[0] as Node<Item>;
+      for (let at = 0; at < nodes.length; at++) {
+        const added = nodes[at] as Node<Item>;
+        node.size += added.size;
+        if (at === 0) continue;
+        insertAt(separators, position + at - 1, firstKeyOf(added));
+        insertAt(children, position + at, added);
+      }
+      start = end;
+    }
+    return children.length <= maxBranchWidth ? [node] : this.#branchesOver(children, separators);
+  }
+
+  /** Returns as few branches as can hold these nodes. */
+  #branchesOver(nodes: readonly Node<Item>[], separators = nodes.slice(1).map(firstKeyOf)): Branch<Item>[] {
+    return evenRanges(nodes.length, maxBranchWidth)
+      .map(([start, end]) => this.#newBranch(separators.slice(start, end - 1), nodes.slice(start, end)));
   }
 
   /** Sets a key below an owned branch. */
@@ -495,6 +534,11 @@ function leafOf<Item>(root: Node<Item>, key: string): Leaf<Item> {
   return node;
 }
 
+/** Returns the least key in or below a node, which must have one. */
+function firstKeyOf<Item>(node: Node<Item>): string {
+  return locate(node, 0)[0].keyAt(0);
+}
+
 /** Returns the leaf and the position of the key with this rank, which must exist. */
 function locate<Item>(root: Node<Item>, rank: number): readonly [leaf: Leaf<Item>, position: number] {
   let node = root;
@@ -538,9 +582,13 @@ function* walk<Item>(
       stack.push({ branch: current, next: first + 1 });
       current = child;
     }
+    // Only the last leaf of the range has to compare its keys.
+    const parent = stack.at(-1);
+    const above = parent?.branch.separators[parent.next - 1];
+    const limit = above !== undefined && until !== undefined && above <= until ? undefined : until;
     for (let position = startIn(current, start); position < current.size; position++) {
       const key = current.keyAt(position);
-      if (until !== undefined && key >= until) return;
+      if (limit !== undefined && key >= limit) return;
       yield [key, current.itemAt(position, key)];
     }
     start = ""; // Read the leaves to the right from their start.
@@ -570,9 +618,12 @@ function* walkBack<Item>(
       stack.push({ branch: current, next: last - 1 });
       current = child;
     }
+    const parent = stack.at(-1);
+    const below = parent?.branch.separators[parent.next];
+    const isInside = below !== undefined && below >= from;
     for (let position = endIn(current, end) - 1; position >= 0; position--) {
       const key = current.keyAt(position);
-      if (key < from) return;
+      if (!isInside && key < from) return;
       yield [key, current.itemAt(position, key)];
     }
     end = undefined; // Read the leaves to the left from their end.

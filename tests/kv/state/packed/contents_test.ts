@@ -1,68 +1,94 @@
 /** A packed map has the contents of an ordinary one. */
 import { assertEquals } from "@std/assert";
+import { codeSize, writeCode } from "../../../../kv/state/packed/key_code.ts";
 import { type ItemCodec, packedMap } from "../../../../kv/state/packed/packed_map.ts";
-import { maxRecordBytes } from "../../../../kv/state/packed/record.ts";
+import { maxRecordBytes, recordHeadBytes } from "../../../../kv/state/packed/record.ts";
 import { Slab } from "../../../../kv/state/packed/slab.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 
-/** An item is its own size in bytes, and fills them. A negative item stays loose. */
+/** An item is its own size in bytes, and fills them with a sum of it and its key. A negative item stays loose. */
 const codec: ItemCodec<number> = {
   sizeOf: (item) => item < 0 ? null : item,
-  write: (item, bytes, start) => void bytes.fill(item, start, start + item),
-  read: ({ bytes }, start, end) => bytes.subarray(start, end).every((byte) => byte === end - start) ? end - start : NaN,
+  write: (item, bytes, start, key) => void bytes.fill(item + key.length, start, start + item),
+  read: ({ bytes }, start, end, key) =>
+    bytes.subarray(start, end).every((byte) => byte === (end - start + key.length) % 256) ? end - start : NaN,
 };
 
-/** Narrow and wide keys, of which many are prefixes of others. */
-const units = ["", "\0", "\xff", "\u0100", "\ud800"];
-const keys = units.flatMap((first) => units.flatMap((second) => units.map((third) => first + second + third)));
+/** The first and last code unit of each form in the code of keys. */
+const units = ["", "\0", "\x7f", "\x80", "\u07ff", "\u0800", "\ud7ff", "\ud800", "\udfff", "\ue000", "\uffff"];
+/** Stems, and keys that almost have one. */
+const starts = ["", "a@i/0/", "a@i/0", "a@i/01/", "я@i/0/", `${"long/".repeat(12)}@i/z/`, "long/".repeat(12)];
+/** Many are prefixes of others. */
+const keys = starts.flatMap((start) => units.flatMap((first) => units.map((second) => start + first + second)));
+const items = [-2, -1, 0, 1, 2, 100, 101, 104, 120, 255];
 
-for (const leafSize of [4, 16]) {
+for (const leafSize of [4, 16, 64, 512]) {
   Deno.test(`packedMap: random writes and overlapping passes match a Map, with leaves of ${leafSize}`, () => {
     using _leaves = setThresholds({ "kvPackedMap.leafSize": leafSize });
     const random = new SeededRandom(leafSize);
     const map = packedMap(codec);
     const model = new Map<string, number>();
     const sorted = () => [...model].sort(([left], [right]) => left < right ? -1 : 1);
+    const ascending = [...new Set(keys)].sort();
     const passChecks: (() => void)[] = [];
     for (let round = 0; round < 60; round++) {
-      const deletedShare = round % 20 < 10 ? 0.1 : 0.9;
-      for (let write = 0; write < 30; write++) {
-        const key = random.pick(keys);
+      const isShrinking = round % 20 >= 10;
+      const nearby = ascending.slice(random.integer(ascending.length)).slice(0, random.pick([3, 30, 1000]));
+      for (let write = 0; write < 40; write++) {
+        const key = random.pick(nearby);
         if (random.chance(0.5)) assertEquals(map.get(key), model.get(key));
-        if (random.chance(deletedShare)) {
+        if (random.chance(isShrinking ? 0.9 : 0.1)) {
           assertEquals(map.delete(key), model.get(key));
           model.delete(key);
         } else {
-          const item = random.pick([-2, -1, 0, 1, 2, 100, 255]);
+          const item = random.pick(items);
           assertEquals(map.set(key, item), model.get(key));
           model.set(key, item);
         }
       }
-      const run = sorted().map(([key]) => key).slice(random.integer(30)).slice(0, round % 5 === 0 ? 40 : 3);
+      const share = isShrinking ? 0.02 : random.pick([0.05, 0.5, 1]);
+      const added = ascending.slice(random.integer(ascending.length)).slice(0, 300).filter(() => random.chance(share));
+      const addedItems = added.map(() => random.pick(items));
+      assertEquals(map.setAll(added, addedItems), added.map((key) => model.get(key)));
+      added.forEach((key, at) => model.set(key, addedItems[at]));
+      const run = [...model.keys()].sort().slice(random.integer(model.size + 1)).slice(0, isShrinking ? 200 : 3);
       const deleted = [...run.filter(() => random.chance(0.9)), ...run.slice(-2), random.pick(keys)];
-      const items = map.deleteAll(deleted);
+      const removed = map.deleteAll(deleted);
       for (const [at, key] of deleted.entries()) {
-        assertEquals(items[at], model.get(key));
+        assertEquals(removed[at], model.get(key));
         model.delete(key);
       }
-      assertEquals([map.size, [...map.range()]], [model.size, sorted()]);
+      const all = sorted();
+      assertEquals([map.size, [...map.range()].join()], [model.size, all.join()]);
       const [from = "", until = ""] = [random.pick(keys), random.pick(keys)].sort();
-      const expected = sorted().filter(([key]) => from <= key && key < until);
-      assertEquals([...map.rangeBack(from, until)], expected.toReversed());
+      const expected = all.filter(([key]) => from <= key && key < until);
+      assertEquals([...map.rangeBack(from, until)].join(), expected.toReversed().join());
       const pass = map.singlePass(from, until);
-      passChecks.push(() => assertEquals([pass.size, [...pass]], [expected.length, expected]));
-      if (passChecks.length === 3) passChecks.splice(random.integer(3), 1)[0]?.();
+      passChecks.push(() => assertEquals([pass.size, [...pass].join()], [expected.length, expected.join()]));
+      while (passChecks.length > round % 4) passChecks.splice(random.integer(passChecks.length), 1)[0]?.();
     }
   });
 }
 
-Deno.test("packedMap: an entry that exceeds a record by one byte stays loose", () => {
+Deno.test("packedMap: an entry that exceeds a record by one byte stays loose, and a longer bound still works", () => {
   using _leaves = setThresholds({ "kvPackedMap.leafSize": 4 });
   const map = packedMap<string>({ sizeOf: () => 0, write() {}, read: () => "packed" });
-  const longest = "k".repeat(maxRecordBytes - 4);
+  const longest = `я${"k".repeat(maxRecordBytes - recordHeadBytes - 2)}`;
   for (const key of ["a", "b", longest, `${longest}k`]) map.set(key, "loose");
-  assertEquals([...map.range("k")], [[longest, "packed"], [`${longest}k`, "loose"]]);
+  const found = Array.from(map.range("k"), ([key, item]) => [key.length - longest.length, item]);
+  assertEquals(found, [[0, "packed"], [1, "loose"]]);
+  assertEquals(map.count("", longest + "\uffff".repeat(2 * maxRecordBytes)), 4);
+});
+
+Deno.test("the code of a key takes its UTF-8 size", () => {
+  for (const key of ["", "ascii\x7f", "\x80é\u07ff", "\u0800中\ud7ff\ue000\uffff", "😀\u{10ffff}"]) {
+    const { length } = new TextEncoder().encode(key);
+    assertEquals([codeSize(key, 0, key.length), writeCode(key, 0, key.length, new Uint8Array(20), 0)], [
+      length,
+      length,
+    ]);
+  }
 });
 
 Deno.test("Slab: it fills to the last byte, and is freed once it is replaced and no pass reads it", () => {

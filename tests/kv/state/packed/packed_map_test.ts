@@ -116,8 +116,8 @@ Deno.test("packedMap: during a pass, a leaf is copied once over three quarters o
   const pass = map.singlePass();
   let writes = 0;
   while (slabs.size === 1 && writes < 128) map.set(keyOf(writes++), 1);
-  // The first 12 writes fit into the free space.
-  assertEquals(writes, 12 + 96 + 1);
+  // The first 8 writes fit into the free space.
+  assertEquals(writes, 8 + 96 + 1);
   assertEquals([...pass].length, 128);
 });
 
