@@ -26,6 +26,8 @@ export interface ConnectionHandler {
    * connection.
    */
   readonly frame: (item: Uint8Array, isOwn: boolean) => void;
+  /** Set it if `frame` copies whatever it keeps, so that a long frame needs no buffer of its own. */
+  readonly keepsNoFrame?: boolean;
   /** Called before each call of `frame`. */
   used?(): void;
   /**
@@ -164,6 +166,7 @@ export class Connection {
     if (this.#hasNotifiedClosed) queueMicrotask(() => handler.closed(this.#closeReason));
     if (!this.#isOpen) return;
     this.#assembler.maxFrameBytes = terms.maxFrameBytes;
+    this.#assembler.lendsItems = handler.keepsNoFrame ?? false;
     this.#timer.cancel();
     const checkMs = terms.keepaliveMs / checksPerKeepalive;
     // The timer is unreferenced: only the sockets should keep the process alive.

@@ -26,11 +26,6 @@ export function isReusable(frameBytes: number): boolean {
   return frameBytes > thresholds.pooledBytes && frameBytes <= maxReusedBytes;
 }
 
-/** Whether a copy of these bytes would need a buffer of its own. */
-export function isWorthSharing(bytes: Uint8Array): boolean {
-  return bytes.length > thresholds.pooledBytes;
-}
-
 /** Copies a frame into a reusable buffer. Call `release` at most once, when nobody reads `copy` any more. */
 export function lendCopy(frame: Uint8Array): { readonly copy: Uint8Array; readonly release: () => void } {
   const sizeBits = 32 - Math.clz32(frame.length - 1);

@@ -1,22 +1,21 @@
 /** How much memory a connection can reserve for an item that has not arrived yet. */
+import { Buffer } from "node:buffer";
 import { assertEquals } from "@std/assert";
 import { ItemBuffer } from "../../../raft/wire/item_buffer.ts";
 
 /** Appends chunks of the given lengths to an item of `itemBytes`. Returns the sizes of the arrays that this allocates. */
-function allocations(buffer: ItemBuffer, itemBytes: number, lengths: readonly number[]): number[] {
+function allocations(buffer: ItemBuffer, itemBytes: number, lengths: readonly number[], isLent = false): number[] {
   const chunks = lengths.map((length) => new Uint8Array(length));
   const sizes: number[] = [];
-  const original = Uint8Array;
-  globalThis.Uint8Array = new Proxy(original, {
-    construct(_, [size]) {
-      sizes.push(size);
-      return new original(size);
-    },
-  });
+  const original = Buffer.allocUnsafeSlow;
+  Buffer.allocUnsafeSlow = (size) => {
+    sizes.push(size);
+    return original(size);
+  };
   try {
-    for (const chunk of chunks) buffer.append(chunk, itemBytes);
+    for (const chunk of chunks) buffer.append(chunk, itemBytes, isLent);
   } finally {
-    globalThis.Uint8Array = original;
+    Buffer.allocUnsafeSlow = original;
   }
   return sizes;
 }
@@ -39,4 +38,14 @@ Deno.test("item buffer: neither many small items nor abandoned ones earn a large
     assertEquals(allocations(buffer, 4_000_000, [1_000]), [4_096]);
     buffer.clear();
   }
+});
+
+Deno.test("item buffer: lent items reuse one buffer, but never while another item is arriving in it", () => {
+  const [first, second] = [new ItemBuffer(), new ItemBuffer()];
+  allocations(first, 100_000, [50_000, 50_000], true);
+  assertEquals(allocations(second, 90_000, [1, 89_999], true), []);
+  first.append(Uint8Array.of(1), 2, true);
+  second.append(Uint8Array.of(3), 2, true);
+  assertEquals(first.append(Uint8Array.of(2), 2, true), Uint8Array.of(1, 2));
+  assertEquals(second.append(Uint8Array.of(4), 2, true), Uint8Array.of(3, 4));
 });

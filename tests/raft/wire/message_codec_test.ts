@@ -1,5 +1,5 @@
 /** Messages between peers: their exact bytes, and the rejection of invalid ones. */
-import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import { crc32 } from "node:zlib";
 import { CborError, type CborValue } from "../../../raft/common/encoding/cbor.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
@@ -9,7 +9,6 @@ import {
   encodeMessageChunks,
   encodeMessageFrame,
   type WireMessage,
-  withOwnBytes,
 } from "../../../raft/wire/message_codec.ts";
 import { mutate } from "../common/encoding/random_values.ts";
 import { itemOf, withChecksum } from "./checked_item.ts";
@@ -53,15 +52,6 @@ Deno.test("message codec: a TimeoutNow message is encoded as the expected bytes"
   );
 });
 
-Deno.test("message codec: decoded commands share the frame's buffer instead of being copied", () => {
-  const sample = sampleMessages.find(([message]) => message.type === "AppendEntries");
-  assert(sample !== undefined);
-  const item = encodeMessage(sample[0]);
-  const message = decodeMessage(item);
-  assert(message?.type === "AppendEntries" && message.entries[0]?.kind === "command");
-  assertStrictEquals(message.entries[0].data.buffer, item.buffer);
-});
-
 Deno.test("message codec: the chunks of a message are its frame, and share the memory of long commands", () => {
   const commands = [100_000, 10, 5_000].map((length) => Uint8Array.from({ length }, (_, at) => at));
   const entries = commands.map((data, at) =>
@@ -77,12 +67,28 @@ Deno.test("message codec: the chunks of a message are its frame, and share the m
   assertEquals(joined(encodeMessageChunks(shorter)), encodeMessageFrame(shorter));
 });
 
-Deno.test("message codec: a message copied by withOwnBytes stays intact when the original buffer is overwritten", () => {
+Deno.test("message codec: each long command is decoded into its own buffer, and every part of it is verified", () => {
+  const commands = [100_000, 10, 20_000].map((length) => Uint8Array.from({ length }, (_, at) => at % 251));
+  const entries = commands.map((data, at) =>
+    ({ kind: "command", index: 1 + at, term: 1, clusterTimeMs: 9, data }) as const
+  );
+  const fields = { from: "n1", to: "n2", term: 1, leaderCommit: 0, readRound: 0, usesLease: false };
+  const message = { type: "AppendEntries", ...fields, prevLog: { index: 0, term: 0 }, entries } as const;
+  const item = encodeMessage(message);
+  const decoded = decodeMessage(item);
+  assertEquals(decoded, message);
+  assert(decoded?.type === "AppendEntries" && decoded.entries[0]?.kind === "command");
+  assertEquals(decoded.entries[0].data.buffer.byteLength, 100_000);
+  assertEquals(joined(encodeMessageChunks(decoded)), encodeMessageFrame(message));
+  for (let at = 0; at < item.length; at += at < 99_000 ? 499 : 7) {
+    assertThrows(() => decodeMessage(item.with(at, (item[at] ?? 0) ^ 1)), CborError);
+  }
+});
+
+Deno.test("message codec: a decoded message stays intact when the original buffer is overwritten", () => {
   for (const [message] of sampleMessages) {
     const item = encodeMessage(message);
-    const decoded = decodeMessage(item);
-    assert(decoded !== null);
-    const kept = withOwnBytes(decoded);
+    const kept = decodeMessage(item);
     item.fill(0);
     assertEquals(kept, message);
   }
