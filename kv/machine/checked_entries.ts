@@ -11,11 +11,16 @@ import { ShapeError } from "../../raft/common/encoding/fields.ts";
 
 /** The entries of a snapshot, as far as its checks need them. */
 export class CheckedEntries {
-  readonly #hash = new StoreHash(false);
+  readonly #hash: StoreHash;
   /** For each frame, the hashes of the keys without a TTL. Only those may have a lease. */
   readonly #attachable: Int32Array[] = [];
-  /** The hashes of the keys that leases name. The hash of the store does not cover those names. */
-  readonly #attached = new Set<number>();
+  /** Where the search for the next attached key begins. */
+  #frame = 0;
+  #position = 0;
+
+  constructor(isCompact: boolean) {
+    this.#hash = new StoreHash(isCompact);
+  }
 
   /** Adds the entries of a frame. `expiryTimes` is null if none has a TTL. */
   add(keys: readonly string[], entries: readonly BorrowedEntry[], expiryTimes: readonly number[] | null): void {
@@ -24,18 +29,17 @@ export class CheckedEntries {
     this.#attachable.push(expiryTimes === null ? keyHashes : keyHashes.filter((_, at) => expiryTimes[at] === 0));
   }
 
-  /** Notes that a lease names this key. */
+  /**
+   * Throws a {@link ShapeError} unless a key can have a lease. Call it after all entries were added, with ascending keys.
+   * The hash of the store does not cover the keys that leases name.
+   */
   attach(key: string): void {
-    this.#attached.add(hashOf(key));
-  }
-
-  /** Throws a {@link ShapeError} if a lease names a key that cannot have one. */
-  checkAttachments(): void {
-    if (this.#attached.size === 0) return;
-    for (const keyHashes of this.#attachable) {
-      for (const keyHash of keyHashes) this.#attached.delete(keyHash);
+    const keyHash = hashOf(key);
+    for (; this.#frame < this.#attachable.length; this.#frame++) {
+      this.#position = 1 + (this.#attachable[this.#frame]?.indexOf(keyHash, this.#position) ?? -1);
+      if (this.#position > 0) return;
     }
-    if (this.#attached.size > 0) throw new ShapeError("a key that is attached to a lease is missing, or has a TTL");
+    throw new ShapeError("a key that is attached to a lease is missing, or has a TTL");
   }
 
   /** Like `Store.hash`. */

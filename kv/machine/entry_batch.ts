@@ -3,30 +3,42 @@
  *
  * @module
  */
-import { entriesFrame } from "./snapshot.ts";
+import { KeyEncoder } from "./front_coding.ts";
+import { compactEntriesFrame, entriesFrame } from "./snapshot.ts";
 import type { SnapshotCheck } from "./snapshot_check.ts";
 import { snapshotThresholds as thresholds } from "../limits.ts";
 import { CorruptStateError } from "../state/corruption.ts";
-import { type BorrowedEntry, writeValue } from "../state/entry.ts";
+import { type BorrowedEntry, IdEntry, writeValue } from "../state/entry.ts";
 import { CborError } from "../../raft/common/encoding/cbor.ts";
 import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
-import { transientFrameOf } from "../../raft/common/encoding/snapshot_frames.ts";
+import { endFrame } from "../../raft/common/encoding/snapshot_frames.ts";
 
 /** Returns an extra frame before the entries with these keys and expiry times, or null for none. */
 export type PreludeOf = (keys: readonly string[], times: readonly number[]) => Uint8Array | null;
 
+/** The maximum size of what precedes a frame's entries: its length, and three heads of CBOR. */
+const maxHeadBytes = 16;
+
 /** A class and not a closure, because V8 would compile a nested generator and its caller again for each snapshot. */
 export class EntryBatch {
   readonly #check: SnapshotCheck;
-  /** Each entry is encoded at once, because it is borrowed. The frame's head comes later, because it has their number. */
+  /** Null unless the format is compact. */
+  readonly #keyEncoder: KeyEncoder | null;
+  /**
+   * Each entry is encoded at once, because it is borrowed. The frame's head has their number, so it is written last, into
+   * the space before them.
+   */
   readonly #encoded = new CborWriter();
+  readonly #head = new CborWriter(maxHeadBytes);
   #keys: string[] = [];
   #expiryTimes: number[] = [];
   #estimatedBytes = 0;
   #flushedCount = 0;
 
-  constructor(check: SnapshotCheck) {
+  constructor(check: SnapshotCheck, isCompact: boolean) {
     this.#check = check;
+    this.#keyEncoder = isCompact ? new KeyEncoder() : null;
+    this.#encoded.reset(maxHeadBytes);
   }
 
   get isEmpty(): boolean {
@@ -48,46 +60,59 @@ export class EntryBatch {
   }
 
   add(key: string, entry: BorrowedEntry, expiresAtMs: number): void {
-    writeEntry(this.#encoded, key, entry);
-    this.#check.add(key, entry, this.#encoded.length);
+    try {
+      this.#write(key, entry);
+    } catch (error) {
+      // The entry came from CBOR, so it has changed since.
+      throw error instanceof CborError ? CorruptStateError.ofValue(key) : error;
+    }
     this.#keys.push(key);
     this.#expiryTimes.push(expiresAtMs);
     this.#estimatedBytes += estimatedBytesOf(key, entry);
   }
 
-  /** Checks the values, and empties the batch. Returns its frames, which are valid until `writer` is used again. */
-  flush(writer: CborWriter, preludeOf: PreludeOf): Uint8Array[] {
+  /** Checks the values, and empties the batch. Returns its frames, which are valid until the next entry is added. */
+  flush(preludeOf: PreludeOf): Uint8Array[] {
     const keys = this.#keys;
-    const encoded = this.#encoded.view();
-    this.#check.checkFrame(encoded, keys);
+    this.#check.checkFrame(this.#encoded.view());
     const prelude = preludeOf(keys, this.#expiryTimes);
-    const frames = prelude === null ? [] : [prelude];
-    frames.push(transientFrameOf(writer, () => {
-      writer.array(2);
-      writer.integer(entriesFrame);
-      writer.array(3 * keys.length);
-      writer.raw(encoded);
-    }));
-    this.#encoded.reset();
+    const frame = this.#frame();
+    this.#encoded.reset(maxHeadBytes);
     this.#keys = [];
     this.#expiryTimes = [];
     this.#estimatedBytes = 0;
     this.#flushedCount += keys.length;
-    return frames;
+    return prelude === null ? [frame] : [prelude, frame];
+  }
+
+  #write(key: string, entry: BorrowedEntry): void {
+    const writer = this.#encoded;
+    if (this.#keyEncoder === null) writer.text(key);
+    else this.#keyEncoder.write(writer, key);
+    writer.integer(entry.version);
+    if (this.#keyEncoder !== null && entry instanceof IdEntry) writer.integer(entry.bytes);
+    else writeValue(writer, entry);
+    if (entry instanceof IdEntry) this.#check.addId(key, entry);
+    else this.#check.add(key, entry, writer.length);
+  }
+
+  /** Puts the head before the entries. */
+  #frame(): Uint8Array {
+    const head = this.#head;
+    const isCompact = this.#keyEncoder !== null;
+    head.reset();
+    head.raw(endFrame);
+    head.array(2);
+    head.integer(isCompact ? compactEntriesFrame : entriesFrame);
+    head.array((isCompact ? 4 : 3) * this.#keys.length);
+    const frame = this.#encoded.view().subarray(maxHeadBytes - head.length);
+    frame.set(head.view());
+    new DataView(frame.buffer, frame.byteOffset).setUint32(0, frame.length - endFrame.length);
+    return frame;
   }
 }
 
+/** Counts whole keys in both formats, so that a frame also takes bounded time and memory to decode. */
 function estimatedBytesOf(key: string, entry: BorrowedEntry): number {
   return key.length + entry.bytes + 10;
-}
-
-function writeEntry(writer: CborWriter, key: string, entry: BorrowedEntry): void {
-  try {
-    writer.text(key);
-    writer.integer(entry.version);
-    writeValue(writer, entry);
-  } catch (error) {
-    // The entry came from CBOR, so it has changed since.
-    throw error instanceof CborError ? CorruptStateError.ofValue(key) : error;
-  }
 }

@@ -11,7 +11,15 @@
  */
 import { distrustIndexes } from "../state/indexing/declare.ts";
 import { measure } from "../state/encoded_value.ts";
-import { type BorrowedEntry, type EncodedEntry, Entry, isIntact, owned, type StoreEntry } from "../state/entry.ts";
+import {
+  type BorrowedEntry,
+  type EncodedEntry,
+  Entry,
+  IdEntry,
+  isIntact,
+  owned,
+  type StoreEntry,
+} from "../state/entry.ts";
 import type { Store } from "../state/store.ts";
 import { StoreHash } from "../state/store_hash.ts";
 import { continueHash, emptyHash } from "../values.ts";
@@ -50,6 +58,8 @@ export class LenientRestore {
       this.#mayBeMore = true;
       wrong = entriesWhere(store, (_key, entry) => looksCutShort(owned(entry)));
     }
+    // An index entry stores no hash that could keep the mark.
+    if (wrong.some(([, entry]) => entry instanceof IdEntry)) this.#mayBeMore = true;
     for (const [key, entry] of wrong) store.reload(key, marked(entry));
   }
 

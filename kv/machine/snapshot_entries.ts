@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { exportFrames, ForeignStateError, headerLayout, magic } from "./snapshot.ts";
+import { KeyDecoder } from "./front_coding.ts";
+import { type CompactRow, exportFrames, ForeignStateError, formatOf, headerLayout, magic } from "./snapshot.ts";
 import { type OpenKvEntry, openKvEntryReader } from "../state/open_kv/snapshot_entries.ts";
 import { remainingMsOf } from "../values.ts";
 import type { SnapshotEntry } from "../operations/answers.ts";
@@ -56,6 +57,7 @@ class EntryDecoder {
   hasHeader = false;
   readonly #hasTtls: boolean;
   readonly #nowMs: number;
+  readonly #keys = new KeyDecoder();
   #entries: SnapshotEntry[] = [];
   /** In a partial snapshot: the TTLs of the keys in the next entry frame. */
   readonly #ttlsMs = new Map<string, number>();
@@ -84,14 +86,26 @@ class EntryDecoder {
   }
 
   frame(bytes: Uint8Array): void {
-    if (!this.hasHeader && fromBytes(headerLayout, bytes).magic !== magic) throw new ForeignStateError();
-    this.hasHeader = true;
+    if (!this.hasHeader) return this.#header(bytes);
     const frame = knownFromBytes(exportFrames, bytes);
     if (frame?.kind === "entries") this.#entriesFrame(frame.rows);
+    else if (frame?.kind === "compactEntries") this.#entriesFrame(frame.rows.map((row) => this.#entryOf(row)));
     else if (frame?.kind === "last") this.#expectedCount = frame.keys;
     else if (frame === null || !this.#hasTtls) return;
     else if (frame.kind === "expiries") this.#expiriesFrame(frame.times, frame.clusterTimeMs ?? 0);
     else for (const { key, ttlMs } of frame.rows) this.#ttlsMs.set(key, ttlMs);
+  }
+
+  #header(bytes: Uint8Array): void {
+    const header = fromBytes(headerLayout, bytes);
+    if (header.magic !== magic) throw new ForeignStateError();
+    this.hasHeader = true;
+    formatOf(header.version);
+  }
+
+  #entryOf({ shared, rest, version, value }: CompactRow): SnapshotEntry {
+    const key = this.#keys.next(shared, rest, 0, rest.length);
+    return { key, version, value: typeof value === "number" ? this.#keys.end(value) : value };
   }
 
   #expiriesFrame(times: readonly number[], snapshotTimeMs: number): void {

@@ -11,7 +11,7 @@
  * | a served shard has been reassigned (since cluster version 8) | `[8, shard, frozenAt, to]` |
  * | a reassigned shard | `[2, shard, frozenAt, to]`; its content follows |
  * | a shard that is still being fetched | `[3, shard, source, [change, …]]`; the chunks that have arrived follow |
- * | content, in any number of frames (omitted if the shard has executed no command and does not use monotonic key versions) | `[4, bytes]`: a part of the shard's own snapshot (`raft/rsm/service/server/sessions.ts`) |
+ * | content, in any number of frames (omitted if the shard has executed no command, is neither compact nor marked, and does not use monotonic key versions) | `[4, bytes]`: a part of the shard's own snapshot (`raft/rsm/service/server/sessions.ts`) |
  * | a fetched shard whose former owner has yet to drop its copy | `[5, shard, source]` |
  * | last, exactly one | `[6, number of frames before it]` |
  *
@@ -53,7 +53,12 @@ import {
   union,
   unsigned,
 } from "../../../raft/common/encoding/layout.ts";
-import { encodeFrame, endFrame, FrameSplitter } from "../../../raft/common/encoding/snapshot_frames.ts";
+import {
+  encodeFrame,
+  endFrame,
+  FrameSplitter,
+  transientFrameOf,
+} from "../../../raft/common/encoding/snapshot_frames.ts";
 
 const format = { magic: "balsa-shards", version: 4 };
 
@@ -136,7 +141,7 @@ export const servedFrames: Union<Extract<GroupFrame, { kind: keyof typeof served
 /** A frame, and the content that follows it. */
 type Part = readonly [frame: GroupFrame, content?: Iterable<Uint8Array>];
 
-/** Returns a snapshot of the current state, as a sequence of byte arrays that are encoded lazily. */
+/** Returns a snapshot of the current state, whose frames are encoded lazily. Each is valid until the next one. */
 export function groupSlices(group: GroupId, state: Readonly<GroupState>): Iterable<Uint8Array> {
   const { configuration, openTerm, quotaBytes, keepsVersions } = state;
   const parts = partsOf(state);
@@ -164,7 +169,7 @@ function partsOf({ serving, leaving, frozen, gaining, obligations, countsMemory 
 
 function contentOf(hosted: HostedShard): Iterable<Uint8Array> {
   const { state, placement } = hosted.store;
-  const isBlank = hosted.sequence === 0 && !state.store.keepsVersions && !placement.isMarked;
+  const isBlank = hosted.sequence === 0 && !state.store.keepsVersions && !state.store.isCompact && !placement.isMarked;
   return isBlank ? [] : hosted.slices();
 }
 
@@ -177,7 +182,7 @@ function* slicesOf(header: GroupHeader, parts: readonly Part[]): IterableIterato
   let frames = 1;
   const encode = (frame: GroupFrame): Uint8Array => {
     frames++;
-    return encodeFrame(writer, frameLayout, frame);
+    return transientFrameOf(writer, () => frameLayout.write(writer, frame));
   };
   yield encodeFrame(writer, headerLayout, header);
   for (const [frame, content = []] of parts) {

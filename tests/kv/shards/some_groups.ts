@@ -57,7 +57,7 @@ export class Group {
   }
 
   bytes(): Uint8Array[] {
-    return [...groupSlices(this.machine.group, this.machine.state)];
+    return Array.from(groupSlices(this.machine.group, this.machine.state), (slice) => slice.slice());
   }
 
   /**

@@ -16,7 +16,7 @@ Deno.test("group: a snapshot taken at any moment of a move contains the whole st
       await copy.restore((async function* () {
         for (let at = 0; at < joined.length; at += size) yield joined.subarray(at, at + size);
       })());
-      assertEquals([...groupSlices(copy.group, copy.state)], all);
+      assertEquals(Array.from(groupSlices(copy.group, copy.state), (slice) => slice.slice()), all);
       assertEquals(copy.digest(), group.machine.digest());
     }
     const reader = new GroupSnapshotReader(group.machine.group);

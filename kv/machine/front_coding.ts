@@ -1,0 +1,80 @@
+/**
+ * The keys of a compact snapshot. Each is given by the number of UTF-8 bytes that it shares with the key before it, and
+ * by its remaining bytes. `snapshot.ts` describes the format.
+ *
+ * @module
+ */
+import { isUtf8 } from "node:buffer";
+import { maxKeyBytes } from "../limits.ts";
+import type { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
+import { ShapeError } from "../../raft/common/encoding/fields.ts";
+import { decodeLatin1 } from "../../raft/common/encoding/latin1.ts";
+import { writeUtf8 } from "../../raft/common/encoding/utf8.ts";
+import { decodeUtf8 } from "../../raft/common/encoding/utf8_text.ts";
+
+/** Writes the keys of one snapshot, in their order. */
+export class KeyEncoder {
+  /** The last key is at the start of this buffer. */
+  #key = new Uint8Array(maxKeyBytes);
+  #length = 0;
+  #spare = new Uint8Array(maxKeyBytes);
+
+  /** Writes the two items of a key. */
+  write(writer: CborWriter, key: string): void {
+    const previous = this.#key;
+    const next = this.#spare;
+    const length = writeUtf8(key, next);
+    const maxShared = Math.min(length, this.#length);
+    let shared = 0;
+    while (shared < maxShared && next[shared] === previous[shared]) shared++;
+    writer.integer(shared);
+    writer.encodedString("bytes", next, shared, length);
+    this.#key = next;
+    this.#length = length;
+    this.#spare = previous;
+  }
+}
+
+/** Reads the keys of one snapshot, in their order. Throws a {@link ShapeError} at what no encoder writes. */
+export class KeyDecoder {
+  /** The last key is at the start of this buffer. */
+  readonly #key = new Uint8Array(maxKeyBytes);
+  #length = 0;
+  /** How many bytes at the start of the last key are ASCII. */
+  #asciiLength = 0;
+  #text = "";
+
+  /** Returns the key that has `shared` bytes of the last one, followed by a range of `source`. */
+  next(shared: number, source: Uint8Array, start: number, end: number): string {
+    const key = this.#key;
+    const length = shared + end - start;
+    const sharesMore = shared < this.#length && start < end && source[start] === key[shared];
+    if (shared > this.#length || sharesMore) {
+      throw new ShapeError(`a key does not share exactly ${shared} bytes with the one before it`);
+    }
+    if (length > maxKeyBytes) throw new ShapeError(`a key has ${length} bytes; the maximum is ${maxKeyBytes}`);
+    let asciiLength = Math.min(this.#asciiLength, shared);
+    for (let at = shared; at < length; at++) {
+      const byte = source[start + at - shared] ?? 0;
+      key[at] = byte;
+      if (byte < 0x80 && asciiLength === at) asciiLength++;
+    }
+    this.#length = length;
+    this.#asciiLength = asciiLength;
+    this.#text = asciiLength === length ? decodeLatin1(key, 0, length) : this.#decode(0, "a key");
+    return this.#text;
+  }
+
+  /** Returns the text of the last `length` bytes of the last key. */
+  end(length: number): string {
+    if (length === 0 || length > this.#length) throw new ShapeError(`a key does not end with an id of ${length} bytes`);
+    if (this.#asciiLength === this.#length) return this.#text.slice(-length);
+    return this.#decode(this.#length - length, "the id of an index entry");
+  }
+
+  #decode(start: number, name: string): string {
+    const bytes = this.#key.subarray(start, this.#length);
+    if (!isUtf8(bytes)) throw new ShapeError(`${name} is not valid UTF-8`);
+    return decodeUtf8(bytes);
+  }
+}
