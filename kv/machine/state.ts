@@ -11,6 +11,7 @@ import type { ReadableKeys } from "../state/live_keys.ts";
 import { LockTable, type LockTableOptions } from "../state/locks.ts";
 import type { ClusterSettings } from "../state/memory.ts";
 import { Store, type StoreOptions } from "../state/store.ts";
+import { chargedBytes } from "../state/table_charges.ts";
 import { WatchHistory } from "../state/watches.ts";
 import { keysAt } from "../operations/lifetime.ts";
 import type { ReadableState } from "../operations/query.ts";
@@ -38,6 +39,18 @@ export class StoredState {
     this.store = new Store(options);
     this.locks = new LockTable(options);
     this.leases = new LeaseTable(options);
+  }
+
+  /** The charge of all tables that share the quota with the keys. */
+  get otherTablesBytes(): number {
+    const { store: { isCompact }, leases, expiries, table } = this;
+    const lifetimeBytes = chargedBytes(leases.charge, isCompact) + chargedBytes(expiries.charge, isCompact);
+    return lifetimeBytes + chargedBytes(table.charge, isCompact) + this.idempotencyBytes;
+  }
+
+  /** The charge of the idempotency records. */
+  get idempotencyBytes(): number {
+    return chargedBytes(this.idempotency.charge, this.store.isCompact);
   }
 }
 

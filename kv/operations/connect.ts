@@ -77,7 +77,7 @@ export const connectWrite: OperationDefinition<ConnectWrite> = {
     mutations: io.list(it.mutations, mutation, mutations),
   }),
   apply({ table, store }, it, context) {
-    const { status, version, problem } = table.write(it, context, (addedBytes) => store.fits(addedBytes));
+    const { status, version, problem } = table.write(it, context, store);
     if (problem !== "") return { kind: "refused", message: problem };
     return status === writeStatuses.success ? version : { kind: "checkFailed" };
   },

@@ -4,7 +4,7 @@
  * @module
  */
 import { idempotencyReserveBytes, maxDeletedKeys, maxRetentionMs } from "../limits.ts";
-import { idempotencyMemory } from "../state/idempotency.ts";
+import { chargedBytes, idempotencyCharge } from "../state/table_charges.ts";
 import type { Outcome } from "../state/store.ts";
 import { outcomeShape } from "../state/outcome_encoding.ts";
 import { idempotencyKeysSince, recordLimitsSince } from "../version.ts";
@@ -103,7 +103,7 @@ function executeOnce<Inner extends { readonly kind: string }>(
   if (known.kind === "repeated") return operation === undefined ? 0 : { kind: "replayed", record: known.record };
 
   const { quotaBytes } = store;
-  const recordBytes = idempotencyMemory(key, usualRecordBytes);
+  const recordBytes = chargedBytes(idempotencyCharge(key, usualRecordBytes), store.isCompact);
   if (store.bytes + recordBytes > quotaBytes + (it.usesReserve ? idempotencyReserveBytes : 0)) {
     store.onFull?.();
     return storeFull;
@@ -125,11 +125,11 @@ const fullStoreRecordShare = 1 / 2;
 
 /** Whether the records leave enough space for writes without an idempotency key. Replicated. */
 function leavesSpace(state: KvState, usesReserve: boolean): boolean {
-  const { idempotency, cluster } = state;
+  const { store, idempotency, cluster } = state;
   const maxBytes = maxRecordBytes(state, usesReserve);
   // The records need not be counted if they may fill the whole quota.
   if (maxBytes >= cluster.quotaBytes()) return true;
-  const recordBytes = cluster.group?.recordBytes() ?? idempotency.memoryBytes;
+  const recordBytes = cluster.group?.recordBytes() ?? chargedBytes(idempotency.charge, store.isCompact);
   return recordBytes <= maxBytes;
 }
 

@@ -4,10 +4,11 @@
  *
  * @module
  */
-import { idempotencyOverheadBytes, snapshotThresholds } from "../limits.ts";
+import { snapshotThresholds } from "../limits.ts";
 import { fitsSlab } from "./new_entry.ts";
 import { integerCodec } from "./packed/codecs.ts";
 import { type ItemCodec, packedMap } from "./packed/packed_map.ts";
+import { type Charge, ChargeTotal, idempotencyCharge } from "./table_charges.ts";
 import { mixWord } from "../../raft/common/encoding/checksums.ts";
 import { ShapeError } from "../../raft/common/encoding/fields.ts";
 import { decodeLatin1 } from "../../raft/common/encoding/latin1.ts";
@@ -38,11 +39,6 @@ function textOf(record: KeptRecord): string {
   return typeof record === "string" ? record : decodeLatin1(record, 0, record.length);
 }
 
-/** Returns the charge for an idempotency key whose record has `recordBytes`. */
-export function idempotencyMemory(key: string, recordBytes: number): number {
-  return 2 * key.length + recordBytes + idempotencyOverheadBytes;
-}
-
 /** The idempotency keys. Keys and records are Latin-1 strings. */
 export class IdempotencyTable {
   /** The expiry time of each key. */
@@ -53,7 +49,7 @@ export class IdempotencyTable {
   #digest = 0;
   /** The earliest expiry time. It is cached, because it is read after every command. */
   #firstExpiryMs = Infinity;
-  #memoryBytes = 0;
+  readonly #charge = new ChargeTotal();
   #replacedBytes = 0;
 
   /** Number of keys. */
@@ -62,8 +58,8 @@ export class IdempotencyTable {
   }
 
   /** The memory of the table, which counts towards the store's quota. */
-  get memoryBytes(): number {
-    return this.#memoryBytes;
+  get charge(): Charge {
+    return this.#charge;
   }
 
   /** The memory of all records that have expired so far. A view may still keep them. */
@@ -127,9 +123,9 @@ export class IdempotencyTable {
   /** Adds a record to the memory and the digest. If `sign` is -1, subtracts it instead. */
   #account(expiry: string, record: string, sign: 1 | -1): void {
     const key = keyOfExpiry(expiry);
-    const bytes = idempotencyMemory(key, record.length);
-    this.#memoryBytes += sign * bytes;
-    if (sign === -1) this.#replacedBytes += bytes;
+    const charge = idempotencyCharge(key, record.length);
+    this.#charge.add(charge, sign);
+    if (sign === -1) this.#replacedBytes += charge.compact;
     const digest = digestOfRecord(idempotencyTables.results + key, record) + digestOfRecord(expiry, "");
     this.#digest = (this.#digest + sign * digest) | 0;
   }

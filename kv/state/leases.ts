@@ -15,7 +15,8 @@
  */
 import { maxDeletedKeys, maxLeases } from "../limits.ts";
 import { Deadlines, sortable } from "./deadlines.ts";
-import { type ClusterSettings, fitsAllowance, indexMemory, leaseMemory } from "./memory.ts";
+import { type ClusterSettings, fitsAllowance, leaseMemory } from "./memory.ts";
+import { attachmentCharge, type Charge, ChargeTotal } from "./table_charges.ts";
 import { integerCodec, keysOnlyCodec, lookupIn } from "./packed/codecs.ts";
 import { packedMap } from "./packed/packed_map.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
@@ -104,7 +105,7 @@ export class LeaseTable {
   /** The leases by stored time, then by id. */
   readonly #deadlines = new Deadlines<TimedLease>();
   readonly #offset: Offset = { ms: 0 };
-  #memoryBytes = 0;
+  readonly #charge = new ChargeTotal();
 
   constructor(options: LeaseTableOptions = {}) {
     this.#cluster = options.cluster;
@@ -123,8 +124,8 @@ export class LeaseTable {
   }
 
   /** The memory used to record which keys are attached to which lease. It counts towards the store's quota. */
-  get memoryBytes(): number {
-    return this.#memoryBytes;
+  get charge(): Charge {
+    return this.#charge;
   }
 
   /** Returns the lease if it is alive at this cluster time. */
@@ -189,7 +190,7 @@ export class LeaseTable {
     this.addedCount++;
     this.#byKey.set(key, id);
     this.#byLease.set(sortable(id) + key, true);
-    this.#memoryBytes += indexMemory(key);
+    this.#charge.add(attachmentCharge(key), 1);
   }
 
   /** Removes a lease and returns its keys in sorted order. Returns null if the lease is not alive. */
@@ -292,6 +293,6 @@ export class LeaseTable {
     lease.keyCount -= keys.length;
     this.#byKey.deleteAll(keys);
     this.#byLease.deleteAll(keys.map((key) => prefix + key));
-    for (const key of keys) this.#memoryBytes -= indexMemory(key);
+    for (const key of keys) this.#charge.add(attachmentCharge(key), -1);
   }
 }

@@ -22,43 +22,14 @@
  *
  * `tests/kv/state/memory_long_test.ts` compares the charges with the memory that V8 really uses.
  *
- * The charges, in bytes:
- *
- * - Each key: 144, plus the key and the value.
- * - An ASCII string, as key or value: 1 per character.
- * - Any other string: 2 per UTF-16 code unit, or its UTF-8 size if that is more.
- * - A `Uint8Array`: Its length, plus 320.
- * - A key with a lease: 96 more, and the key a second time.
- * - A key with a TTL: 192 more, and the key twice more.
- * - An idempotency key: About 310, plus the values in its result.
- * - An entry of Deno KV: 464, plus the key and the value.
- * - An entry of Deno KV with an `expireIn`: 96 more, and the key twice more.
+ * `key_charges.ts` has the charges of keys, and `table_charges.ts` those of the tables beside them.
  *
  * @module
  */
-import { fullBudgetsQuotaBytes, indexOverheadBytes } from "../limits.ts";
+import { fullBudgetsQuotaBytes } from "../limits.ts";
 import { coordinationQuotaSince } from "../version.ts";
 import { legacyTextCharge } from "./legacy_ledger.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
-
-/**
- * Returns the charge for a string of `bytes` UTF-8 bytes. If a string has even one character beyond Latin-1, V8 stores
- * all of its characters in two bytes each. A Latin-1 string that is not pure ASCII is also charged two bytes per
- * character, because some decoders produce the two-byte form for it.
- */
-export function stringMemory(text: string, bytes: number = utf8Bytes(text)): number {
-  return legacyTextCharge(text.length, bytes);
-}
-
-/** Returns the charge for listing a key in a secondary index, such as the keys of a lease. */
-export function indexMemory(key: string): number {
-  return stringMemory(key) + indexOverheadBytes;
-}
-
-/** Returns the charge for the TTL of a key. The key is in two indexes: one by key, and one by expiry time. */
-export function expiryMemory(key: string): number {
-  return 2 * indexMemory(key);
-}
 
 /** The replicated settings of the cluster that a store or a shard is part of. */
 export interface ClusterSettings {
@@ -105,7 +76,7 @@ export function fitsAllowance(
  * Returns the charge for a lock. The table, the holder, the waiters and the deadline may each have a copy of its name.
  */
 export function lockMemory(name: string): number {
-  return 4 * stringMemory(name) + 256;
+  return 4 * legacyTextCharge(name.length, utf8Bytes(name)) + 256;
 }
 
 /** The charge for a waiter. It includes a queue, since each waiter may wait for a different lock. */

@@ -76,7 +76,12 @@ function run(releases: readonly Release[], seed: number, smallKeys: number): Set
     // The write must not have changed the earlier answer.
     alike(answers, (answer) => answer);
     alike(machines, (machine) => [machine.digest(), machine.newerDigest(), machine.statistics()]);
-    alike(machines, ({ state: { table } }) => [table.memoryBytes, table.nextExpiryMs, table.countExpired(nowMs + 9.5)]);
+    alike(
+      machines,
+      (
+        { state: { table } },
+      ) => [table.charge?.legacy ?? table.memoryBytes, table.nextExpiryMs, table.countExpired(nowMs + 9.5)],
+    );
 
     if (random.chance(0.005)) views.push(machines.map((machine) => Iterator.from(machine.snapshot())));
     views = views.filter((pair) => !alike(pair, (view) => view.next()).done);

@@ -35,5 +35,5 @@ Deno.test("ExpiryTable: answers like a plain map under random changes and steps 
     }
   }
   for (const key of keys) table.set(key, 0);
-  assertEquals([table.size, table.memoryBytes, table.nextExpiryMs(0), table.addedCount], [0, 0, Infinity, added]);
+  assertEquals([table.size, table.charge.compact, table.nextExpiryMs(0), table.addedCount], [0, 0, Infinity, added]);
 });

@@ -6,7 +6,7 @@ import type { CborValue } from "../../../../raft/common/encoding/cbor.ts";
 import { CborWriter } from "../../../../raft/common/encoding/cbor_writer.ts";
 import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
 import { frameOf } from "../../../../raft/common/encoding/snapshot_frames.ts";
-import { bytesOf, LocalTable, mutation } from "../../connect/store.ts";
+import { bytesOf, LocalTable, mutation, write } from "../../connect/store.ts";
 
 Deno.test("table: a full table refuses writes that grow it, and accepts the others", () => {
   const local = new LocalTable();
@@ -21,6 +21,17 @@ Deno.test("table: a full table refuses writes that grow it, and accepts the othe
   assertEquals(local.do([mutation("set", "a", bytesOf("new"))]), 3);
   assertEquals(local.do([mutation("delete", "large")]), 4);
   assertEquals(local.do(grow), 5);
+});
+
+Deno.test("table: in a compact store, only the quota limits it", () => {
+  const { table } = new LocalTable();
+  const data = Object.defineProperty(new Uint8Array(0), "length", { value: 2 * 1024 ** 3 });
+  table.set("large", { data, encoding: encodings.bytes, version: 1, expiresAtMs: 0 });
+  const problems = [false, true].map((fits) => {
+    const quota = { isCompact: true, fits: () => fits };
+    return table.write(write([mutation("set", "a", bytesOf("new"))]), { sequence: 2, clusterTimeMs: 1 }, quota).problem;
+  });
+  assertEquals(problems, ["The database is full: delete keys first.", ""]);
 });
 
 Deno.test("table: a snapshot with a key that is not bytes, or a frame after the last one, is rejected", () => {
