@@ -62,7 +62,7 @@ spec:
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: { drop: [ALL] }
-          # The memory limit determines the store's quota: 554 MiB for 2 GiB; see ../memory.md. A CPU limit would delay heartbeats.
+          # The memory limit determines the store's quota: 832 MiB for 2 GiB; see ../memory.md. A CPU limit would delay heartbeats.
           resources:
             requests: { cpu: 500m, memory: 2Gi }
             limits: { memory: 2Gi }
