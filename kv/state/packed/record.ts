@@ -95,7 +95,7 @@ export function addUsers(bytes: Uint8Array, prefix: number, added: number): numb
 }
 
 /** The code of the *sought key*, to which records are compared. */
-export const sought: Uint8Array = new Uint8Array(3 * maxRecordBytes);
+const sought = new Uint8Array(3 * maxRecordBytes);
 /** A write seeks its key several times. */
 let soughtKey = "";
 let soughtKeySize = 0;
@@ -113,6 +113,28 @@ export function seek(key: string): number {
   soughtKey = key;
   soughtKeySize = at === length ? length : writeCode(key, at, length, sought, at);
   return soughtKeySize;
+}
+
+/** Writes a prefix that is the first `size` bytes of the sought key. */
+export function writeSoughtPrefix(bytes: Uint8Array, prefix: number, size: number): void {
+  setPrefixSize(bytes, prefix, size);
+  copyBytes(sought, 0, size, bytes, prefix + prefixHeadBytes);
+}
+
+/** Writes all but the item of a record for the sought key, which must begin with this prefix. */
+export function writeSoughtRecord(
+  bytes: Uint8Array,
+  record: number,
+  size: number,
+  spare: number,
+  prefix: number,
+): void {
+  const cut = prefixSize(bytes, prefix);
+  setRecordSize(bytes, record, size, spare);
+  setSuffixSize(bytes, record, soughtKeySize - cut, soughtKeySize === soughtKey.length);
+  setPrefix(bytes, record, prefix);
+  if (prefix !== emptyPrefix) addUsers(bytes, prefix, 1);
+  copyBytes(sought, cut, soughtKeySize - cut, bytes, record + recordHeadBytes);
 }
 
 /** Returns the first position from `from` on at which the bytes at `start` differ from the sought key, up to `until`. */

@@ -69,14 +69,17 @@ export class OrderedMap<Item> {
   #root: Node<Item>;
   /** The value that {@link set} replaced. */
   #previous: Item | undefined = undefined;
+  /** Whether `#foundAt` is the position for the key of the running {@link set}. */
+  #isPositionKnown = false;
   /**
-   * These three fields cache where {@link get} last found a key, so that a following {@link set} of the same key need
-   * not search the tree again. `#foundLeaf` is null if the leaf is shared with a view or a copy, and so must not be
-   * changed in place. Any change to the map clears the cache.
+   * These fields cache the last search of {@link get}, so that a following call with the same key need not repeat it.
+   * `#foundAt` is negative if the key is missing. Any change to the map clears the cache, by setting `#foundLeaf` to null.
    */
   #foundLeaf: Leaf<Item> | null = null;
   #foundKey = "";
   #foundAt = 0;
+  /** False if the leaf is shared with a view or a copy, and so must not be changed in place. */
+  #isFoundOwned = false;
 
   /** Creates an empty map. */
   constructor(emptyLeaf: (owner: Owner) => Leaf<Item> = arrayLeaf) {
@@ -91,21 +94,8 @@ export class OrderedMap<Item> {
 
   /** Returns the value of a key, or undefined. */
   get(key: string): Item | undefined {
-    const owner = this.#owner;
-    let node = this.#root;
-    let isOwned = node.owner === owner;
-    while (!node.isLeaf) {
-      const child: Node<Item> | undefined = node.children[upperBound(node.separators, key)];
-      if (child === undefined) return undefined;
-      isOwned &&= child.owner === owner;
-      node = child;
-    }
-    const at = node.search(key);
-    if (at < 0) return undefined;
-    this.#foundLeaf = isOwned ? node : null;
-    this.#foundKey = key;
-    this.#foundAt = at;
-    return node.itemAt(at, key);
+    const leaf = this.#leafFoundFor(key) ?? this.#find(key);
+    return this.#foundAt < 0 ? undefined : leaf.itemAt(this.#foundAt, key);
   }
 
   /**
@@ -179,9 +169,9 @@ export class OrderedMap<Item> {
 
   /** Sets the value of a key. Returns the previous value, or undefined. */
   set(key: string, value: Item): Item | undefined {
-    const found = this.#foundLeaf;
+    const found = this.#leafFoundFor(key);
     this.#foundLeaf = null;
-    if (found !== null && key === this.#foundKey && found.size <= found.maxSize) {
+    if (found !== null && this.#foundAt >= 0 && this.#isFoundOwned && found.size <= found.maxSize) {
       const replaced = found.itemAt(this.#foundAt, key);
       found.replace(this.#foundAt, key, value);
       return replaced;
@@ -189,6 +179,7 @@ export class OrderedMap<Item> {
     this.#previous = undefined;
     const root = this.#own(this.#root);
     this.#root = root;
+    this.#isPositionKnown = found !== null;
     const split = root.isLeaf ? this.#setInLeaf(root, key, value, true) : this.#setInBranch(root, key, value, true);
     if (split !== null) this.#root = this.#newBranch([split.separator], [split.left, split.right]);
     const previous = this.#previous;
@@ -227,7 +218,8 @@ export class OrderedMap<Item> {
 
   /** Removes a key. Returns its value, or undefined. */
   delete(key: string): Item | undefined {
-    const previous = find(this.#root, key);
+    const previous = this.get(key);
+    const found = this.#foundLeaf;
     this.#foundLeaf = null;
     if (previous === undefined) return undefined;
     this.#root = this.#own(trimmedRoot(this.#root));
@@ -237,7 +229,7 @@ export class OrderedMap<Item> {
       node.size--;
       node = child;
     }
-    node.remove(node.search(key));
+    node.remove(node === found ? this.#foundAt : node.search(key));
     return previous;
   }
 
@@ -271,6 +263,26 @@ export class OrderedMap<Item> {
     }
     node.removeAll(positions);
     return items;
+  }
+
+  #leafFoundFor(key: string): Leaf<Item> | null {
+    return key === this.#foundKey ? this.#foundLeaf : null;
+  }
+
+  /** Searches for a key, and caches the result. */
+  #find(key: string): Leaf<Item> {
+    const owner = this.#owner;
+    let node = this.#root;
+    let isOwned = node.owner === owner;
+    while (!node.isLeaf) {
+      node = node.children[upperBound(node.separators, key)] as Node<Item>;
+      isOwned &&= node.owner === owner;
+    }
+    this.#foundLeaf = node;
+    this.#foundKey = key;
+    this.#foundAt = node.search(key);
+    this.#isFoundOwned = isOwned;
+    return node;
   }
 
   /** Gives up the ownership of all nodes, because a view will share them. */
@@ -358,8 +370,8 @@ export class OrderedMap<Item> {
   /** Sets a key in an owned leaf. `isLast` is whether the leaf is the rightmost one of the tree. */
   #setInLeaf(leaf: Leaf<Item>, key: string, value: Item, isLast: boolean): Split<Item> | null {
     const { size } = leaf;
-    const isGreatest = isLast && size > 0 && key > leaf.keyAt(size - 1);
-    const found = isGreatest ? ~size : leaf.search(key);
+    let found = this.#foundAt;
+    if (!this.#isPositionKnown) found = isLast && size > 0 && key > leaf.keyAt(size - 1) ? ~size : leaf.search(key);
     if (found >= 0) {
       this.#previous = leaf.itemAt(found, key);
       leaf.replace(found, key, value);
@@ -368,7 +380,7 @@ export class OrderedMap<Item> {
     // Keys are often inserted in ascending order, as during a restore. So if the new key is the greatest of the map,
     // split just before it, which leaves the left leaf full. In any other leaf, that would give each of a series of
     // descending keys a leaf of its own.
-    if (isGreatest && size >= leaf.maxSize) {
+    if (isLast && found === ~size && size >= leaf.maxSize) {
       const right = this.#emptyLeaf(this.#owner);
       right.insert(0, key, value);
       // A copy drops the capacity that arrays gain as they grow.
@@ -518,13 +530,6 @@ function upperBound(keys: readonly string[], key: string): number {
 /** Whether `key` is greater than the last of `keys`. A restore adds only such keys, and so needs no search. */
 function isAfter(keys: readonly string[], key: string): boolean {
   return keys.length > 0 && key > (keys[keys.length - 1] ?? "");
-}
-
-/** Returns the value of a key, or undefined. */
-function find<Item>(root: Node<Item>, key: string): Item | undefined {
-  const leaf = leafOf(root, key);
-  const position = leaf.search(key);
-  return position < 0 ? undefined : leaf.itemAt(position, key);
 }
 
 /** Returns the leaf whose range includes `key`. */

@@ -2,6 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { packedMap } from "../../../../kv/state/packed/packed_map.ts";
+import { recordHeadBytes, slotBytes } from "../../../../kv/state/packed/record.ts";
 import { Slab } from "../../../../kv/state/packed/slab.ts";
 
 const keyCount = 1_024;
@@ -36,12 +37,17 @@ class Observed {
     for (let at = 0; at < keyCount; at += step) this.map.set(keyOf(at) + suffix, item);
   }
 
-  /** Asserts that no entry is loose, and that the slabs that were not freed waste little. */
-  assertCompact(): void {
+  /** The number of slabs that have a whole leaf, unlike an overflow slab, and were not freed. */
+  get wholeSlabs(): number {
+    return [...this.slabs].filter(({ length }) => length >= 128 * (itemBytes + recordHeadBytes + slotBytes)).length;
+  }
+
+  /** Asserts that no entry is loose, and that the slabs that were not freed waste at most this share. */
+  assertCompact(wasteShare = 0.2): void {
     this.#recordReads = 0;
     assertEquals([...this.map.range()].length, this.#recordReads);
     const bytes = this.slabs.values().reduce((sum, { length }) => sum + length, 0);
-    assert(bytes <= 1.2 * itemBytes * this.map.size, `${bytes} bytes for ${this.map.size} keys`);
+    assert(bytes <= (1 + wasteShare) * itemBytes * this.map.size, `${bytes} bytes for ${this.map.size} keys`);
   }
 }
 
@@ -85,15 +91,16 @@ Deno.test("packedMap: deleting many keys together repacks each leaf once, and me
   observed.assertCompact();
 });
 
-Deno.test("packedMap: writes to half of each leaf copy no slab during a pass, and are packed as it ends", () => {
+Deno.test("packedMap: writes to half of each leaf copy no slab during a pass, and leave nothing on the heap", () => {
   const observed = new Observed();
-  const { map, slabs } = observed;
-  const before = slabs.size;
+  const { map } = observed;
+  const before = observed.wholeSlabs;
   const slow = map.singlePass();
   observed.setEvery(2, 1);
   assertEquals([...map.singlePass()].length, keyCount);
   observed.setEvery(50, 1, "new");
-  assertEquals(slabs.size, before);
+  assertEquals(observed.wholeSlabs, before);
+  observed.assertCompact(0.65);
   assertEquals(Array.from(slow, ([, item]) => item), new Array(keyCount).fill(0));
   observed.assertCompact();
 });
@@ -112,13 +119,21 @@ Deno.test("packedMap: passes keep their entries while the map is rewritten, and 
 });
 
 Deno.test("packedMap: during a pass, a leaf is copied once over three quarters of it are overwritten", () => {
-  const { map, slabs } = new Observed(128);
+  const observed = new Observed(128);
+  const { map } = observed;
   const pass = map.singlePass();
   let writes = 0;
-  while (slabs.size === 1 && writes < 128) map.set(keyOf(writes++), 1);
+  while (observed.wholeSlabs === 1 && writes < 128) map.set(keyOf(writes++), 1);
   // The first 8 writes fit into the free space.
-  assertEquals(writes, 8 + 96 + 1);
+  assertEquals(writes, 8 + 99 + 1);
   assertEquals([...pass].length, 128);
+});
+
+Deno.test("packedMap: during a pass, a busy key needs one more record", () => {
+  const { map, slabs } = new Observed(128);
+  const pass = map.singlePass();
+  for (let write = 0; write < 200; write++) map.set(keyOf(7), write);
+  assertEquals([slabs.size, map.get(keyOf(7)), [...pass][7][1]], [2, 199, 0]);
 });
 
 Deno.test("packedMap: during a pass, a leaf splits only once it has grown by three quarters", () => {
