@@ -35,7 +35,9 @@ import {
 import { endsWithId, type Indexer, indexerOf, specOf } from "./index_keys.ts";
 import { isDerived } from "./internal_keys.ts";
 import { NestedCounts } from "./nested_counts.ts";
-import { CatalogSlot } from "./parsed_catalogs.ts";
+import { ParsedCatalogs } from "./parsed_catalogs.ts";
+import { keysOnlyCodec } from "../packed/codecs.ts";
+import { packedMap } from "../packed/packed_map.ts";
 import { Work } from "./work.ts";
 import { endOfPrefix, type Value } from "../../values.ts";
 import { collectionsSince, foreignKeysSince } from "../../version.ts";
@@ -94,9 +96,11 @@ export class Collections {
   readonly nested: NestedCounts;
   readonly #keys: Keys;
   readonly #read: (key: string) => Value;
-  readonly #byName = new Map<string, CatalogSlot<Collection>>();
+  /** A large store may have millions of collections, so their names are outside the heap. */
+  readonly #names = packedMap(keysOnlyCodec);
+  readonly #parsed = new ParsedCatalogs<Collection>();
   /** Includes every collection that has a step to take. */
-  readonly #maybeDue = new Set<string>();
+  readonly #maybeDue = packedMap(keysOnlyCodec);
   /**
    * The lengths and the marks of all names that were ever declared here. They spare most other keys a lookup, and decide
    * nothing, so replicas may differ in them.
@@ -121,17 +125,15 @@ export class Collections {
   }
 
   get(name: string): Collection | undefined {
-    const slot = this.#byName.get(name);
-    if (slot === undefined || !this.allows(name)) return undefined;
-    if (slot.parsed === undefined) {
-      this.#parse(slot, name, this.#read(name + catalogSuffix));
-    }
-    return slot.parsed;
+    const parsed = this.#parsed.get(name);
+    const exists = parsed !== undefined || this.#names.get(name) !== undefined;
+    if (!exists || !this.allows(name)) return undefined;
+    return parsed ?? this.#parse(name, this.#read(name + catalogSuffix));
   }
 
   /** The names of all collections, in any order. */
   names(): string[] {
-    return [...this.#byName.keys()].filter((name) => this.allows(name));
+    return Array.from(this.#names.range(), ([name]) => name).filter((name) => this.allows(name));
   }
 
   /** Returns the collection of a record or of a reserved key. Every write asks. */
@@ -205,7 +207,7 @@ export class Collections {
   /** Returns the name of a collection that is due, or null. This is cheap enough to ask after each command. */
   nextDue(): string | null {
     if (this.#maybeDue.size === 0 || !this.hasVersion(collectionsSince)) return null;
-    for (const name of this.#maybeDue) {
+    for (let name = this.#maybeDue.keyAt(0); name !== undefined; name = this.#maybeDue.keyAt(0)) {
       if (this.isDue(name)) return name;
       this.#maybeDue.delete(name);
     }
@@ -214,26 +216,26 @@ export class Collections {
 
   /** The store calls this whenever it sets, loads or deletes a key of which `nameOfCatalog` returns a name. */
   catalogChanged(name: string, stored: Value | null): void {
-    const slot = this.#byName.get(name) ?? new CatalogSlot<Collection>();
-    this.#parse(slot, name, stored);
-    if (slot.parsed === undefined) {
-      this.#byName.delete(name);
+    this.#parsed.delete(name);
+    if (this.#parse(name, stored) === undefined) {
+      this.#names.delete(name);
       this.#maybeDue.delete(name);
       return;
     }
-    this.#byName.set(name, slot);
-    this.#maybeDue.add(name);
+    this.#names.set(name, true);
+    this.#maybeDue.set(name, true);
     this.#marks[markOf(name, name.length)] = 1;
     if (!this.#lengths.includes(name.length)) this.#lengths.push(name.length);
   }
 
-  /** Leaves the slot empty unless the value is a catalog. */
-  #parse(slot: CatalogSlot<Collection>, name: string, stored: Value | null): void {
+  /** Returns undefined unless the value is a catalog. */
+  #parse(name: string, stored: Value | null): Collection | undefined {
     const catalog = parseCatalog(stored);
-    if (catalog === null || stored === null) return slot.clear();
+    if (catalog === null || stored === null) return undefined;
+    const collection = collectionOf(name, catalog);
     // Each index has the name in its prefix.
-    const length = stored.length + name.length;
-    slot.fill(collectionOf(name, catalog), length, this.cluster?.quotaBytes() ?? 0);
+    this.#parsed.add(name, collection, stored.length + name.length, this.cluster?.quotaBytes() ?? 0);
+    return collection;
   }
 }
 

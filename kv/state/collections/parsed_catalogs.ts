@@ -15,35 +15,46 @@ const thresholds = defineThresholds("kvParsedCatalogs", {
   minLength: { normal: 128 * 1024, tiny: 1 },
 });
 
-/** The slots that are filled, oldest first, with the lengths of their catalogs. */
-const filled = new Map<CatalogSlot<unknown>, number>();
+/** A parsed catalog, and the table that holds it. */
+interface Slot<Parsed> {
+  readonly table: ParsedCatalogs<Parsed>;
+  readonly name: string;
+  readonly parsed: Parsed;
+  readonly length: number;
+}
+
+/** The slots of all stores, oldest first. */
+const slots = new Set<Slot<unknown>>();
 let totalLength = 0;
 
-/** Holds what was parsed from a catalog, until newer ones displace it. */
-export class CatalogSlot<Parsed> {
-  #parsed: Parsed | undefined;
+/** Holds what was parsed from a store's catalogs, until newer ones displace it. */
+export class ParsedCatalogs<Parsed> {
+  readonly #byName = new Map<string, Slot<Parsed>>();
 
   /** Undefined if the catalog must be parsed again. */
-  get parsed(): Parsed | undefined {
-    return this.#parsed;
+  get(name: string): Parsed | undefined {
+    return this.#byName.get(name)?.parsed;
   }
 
-  fill(parsed: Parsed, length: number, quotaBytes: number): void {
-    this.clear();
+  /** The table must not have the name. */
+  add(name: string, parsed: Parsed, length: number, quotaBytes: number): void {
     const quotaMib = Math.min(quotaBytes, fullBudgetsQuotaBytes) / 2 ** 20;
     const maxLength = Math.max(thresholds.minLength, thresholds.lengthPerMib * quotaMib);
-    for (const oldest of filled.keys()) {
+    for (const oldest of slots) {
       if (totalLength + length <= maxLength) break;
-      oldest.clear();
+      oldest.table.delete(oldest.name);
     }
-    this.#parsed = parsed;
-    filled.set(this, length);
+    const slot = { table: this, name, parsed, length };
+    this.#byName.set(name, slot);
+    slots.add(slot);
     totalLength += length;
   }
 
-  clear(): void {
-    totalLength -= filled.get(this) ?? 0;
-    filled.delete(this);
-    this.#parsed = undefined;
+  delete(name: string): void {
+    const slot = this.#byName.get(name);
+    if (slot === undefined) return;
+    this.#byName.delete(name);
+    slots.delete(slot);
+    totalLength -= slot.length;
   }
 }

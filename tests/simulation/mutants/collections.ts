@@ -38,7 +38,7 @@ export const collectionMutants: readonly Mutant[] = [
     name: "collection-build-is-left-to-clients",
     origin: "invariant 6: the leader proposes the steps of a build",
     file: "kv/state/collections/mod.ts",
-    find: "this.#maybeDue.add(name);",
+    find: "this.#maybeDue.set(name, true);",
     replace: "",
     whyItMatters: "a build stops for good when its client dies",
     focus: "collections",
