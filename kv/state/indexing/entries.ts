@@ -139,10 +139,13 @@ export class EntryChanges {
    */
   findTaken(nowMs: number, order: "keys" | "replacements"): Taken | null {
     let first: Taken | null = null;
+    // One new entry is enough to keep the stem of its index charged.
+    const samples: string[] = [];
     for (const prefix of [...this.#runs.keys()].sort()) {
       const { index, records, additions } = this.#runs.get(prefix) as Run;
       // Entries with equal keys keep their order.
       additions.sort((left, right) => left.key < right.key ? -1 : Number(left.key !== right.key));
+      const start = this.#keys.length;
       let previous: Addition | undefined;
       for (const addition of additions) {
         const isRepeated = addition.isUnique && addition.key === previous?.key;
@@ -152,7 +155,9 @@ export class EntryChanges {
         first = { ...addition, index, records, holder };
         if (order === "keys") return first;
       }
+      if (this.#keys.length > start) samples.push(this.#keys[start] as string);
     }
+    this.bytes += this.#tables.store.bytesOfStems(this.#removed ?? [], samples);
     return first;
   }
 
@@ -176,7 +181,7 @@ export class EntryChanges {
 
   apply(): void {
     if (this.#removed !== undefined) deleteReserved(this.#tables, [...this.#removed].sort());
-    for (const [at, key] of this.#keys.entries()) this.#tables.store.putUnlimited(key, this.#ids[at] as string);
+    this.#tables.store.putAllUnlimited(this.#keys, this.#ids);
     endLifetimes(this.#tables, this.#keys);
   }
 }
