@@ -119,11 +119,7 @@ export class Writes {
     const entries = this.#records && settle(this.#state, this.#records.values(), this.#context.clusterTimeMs);
     if (entries !== undefined) {
       if (!(entries instanceof EntryChanges)) return entries;
-      const grows = store.bytes + entries.bytes > this.#bytesBefore;
-      if (grows && store.bytes + entries.bytes > store.quotaBytes) {
-        store.onFull?.();
-        return storeFull;
-      }
+      if (entries.exceedsQuota(this.#bytesBefore)) return storeFull;
     }
     store.commit(this.#savepoint, this.#undo);
     entries?.apply();

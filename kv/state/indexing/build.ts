@@ -175,7 +175,7 @@ function fill(build: Build, progress: Progress, nowMs: number): Progress | Faile
     return { index: taken.index, failure: { code, id: taken.id, holder: taken.holder } };
   }
   // The earlier indexes may fit without the last.
-  if (store.exceedsQuota(changes.bytes)) return { index: indexes.at(-1) as Index, failure: { code: "storeFull", id } };
+  if (changes.exceedsQuota(store.bytes)) return { index: indexes.at(-1) as Index, failure: { code: "storeFull", id } };
   changes.apply();
   return next;
 }

@@ -12,6 +12,7 @@ import { parseRecord } from "./parse.ts";
 import type { ExpiryTable } from "../expiries.ts";
 import type { LeaseTable } from "../leases.ts";
 import type { OperationFailure, Store } from "../store.ts";
+import { keyOverheadBytes } from "../../limits.ts";
 import type { Value } from "../../values.ts";
 
 /** The part of the state that collections use. */
@@ -88,8 +89,6 @@ export function entriesIn(
 
 /** The entries that a command removes and adds. They are checked and written in key order, as one sorted run. */
 export class EntryChanges {
-  /** How much they add to `Store.bytes`. It is complete after {@link findTaken}. */
-  bytes = 0;
   readonly #tables: Tables;
   #removed: Set<string> | undefined;
   /** By the prefix of the index. Each is sorted alone, because its entries often ascend already. */
@@ -98,6 +97,10 @@ export class EntryChanges {
   /** The additions that the store lacks. */
   readonly #keys: string[] = [];
   readonly #ids: string[] = [];
+  /** An upper bound of their charge, including that of new stems. */
+  #maxAddedBytes = 0;
+  /** The charge of the entries that are removed or overwritten, without their stems. */
+  #freedBytes = 0;
 
   constructor(tables: Tables) {
     this.#tables = tables;
@@ -123,7 +126,7 @@ export class EntryChanges {
       if (mayLack && store.entry(key)?.value !== id) continue;
       this.#removed ??= new Set();
       this.#removed.add(key);
-      this.bytes -= store.bytesOf(key, id);
+      this.#freedBytes += store.bytesOf(key, id);
     }
     if (added.length === 0) return;
     if (!this.#runs.has(index.prefix)) this.#runs.set(index.prefix, { index, records, additions: [] });
@@ -139,13 +142,10 @@ export class EntryChanges {
    */
   findTaken(nowMs: number, order: "keys" | "replacements"): Taken | null {
     let first: Taken | null = null;
-    // One new entry is enough to keep the stem of its index charged.
-    const samples: string[] = [];
     for (const prefix of [...this.#runs.keys()].sort()) {
       const { index, records, additions } = this.#runs.get(prefix) as Run;
       // Entries with equal keys keep their order.
       additions.sort((left, right) => left.key < right.key ? -1 : Number(left.key !== right.key));
-      const start = this.#keys.length;
       let previous: Addition | undefined;
       for (const addition of additions) {
         const isRepeated = addition.isUnique && addition.key === previous?.key;
@@ -155,9 +155,7 @@ export class EntryChanges {
         first = { ...addition, index, records, holder };
         if (order === "keys") return first;
       }
-      if (this.#keys.length > start) samples.push(this.#keys[start] as string);
     }
-    this.bytes += this.#tables.store.bytesOfStems(this.#removed ?? [], samples);
     return first;
   }
 
@@ -173,10 +171,24 @@ export class EntryChanges {
       const isLive = store.versionOf(records + holder) > 0 && !expiries.hasExpired(records + holder, nowMs);
       if (isLive) return holder;
     }
-    this.bytes += store.bytesOf(key, id) - (holder === undefined ? 0 : store.bytesOf(key, holder));
+    if (holder !== undefined) this.#freedBytes += store.bytesOf(key, holder);
+    this.#maxAddedBytes += keyOverheadBytes + 3 * (key.length + id.length);
     this.#keys.push(key);
     this.#ids.push(id);
     return undefined;
+  }
+
+  /** Whether the store would end up above both its quota and `bytesBefore`. Call it after {@link findTaken}. */
+  exceedsQuota(bytesBefore: number): boolean {
+    const { store } = this.#tables;
+    const availableBytes = Math.max(bytesBefore, store.quotaBytes) - store.bytes + this.#freedBytes;
+    // Measuring the entries would take another pass over their characters.
+    if (this.#maxAddedBytes <= availableBytes) return false;
+    let addedBytes = store.bytesOfStems(this.#removed ?? [], this.#keys);
+    for (const [at, key] of this.#keys.entries()) addedBytes += store.bytesOf(key, this.#ids[at] as string);
+    if (addedBytes <= availableBytes) return false;
+    store.onFull?.();
+    return true;
   }
 
   apply(): void {

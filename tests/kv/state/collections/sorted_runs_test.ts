@@ -139,3 +139,25 @@ Deno.test("joint builds: only the index that fails is withdrawn, and it leaves n
     assertEquals(driver.keys("u@i/").length, failed === tags ? 6 : 5);
   }
 });
+
+Deno.test("sorted runs: a write fits exactly if the quota covers what it adds, with a new index's stem", () => {
+  const wide = "中".repeat(100);
+  for (const isCompact of [false, true]) {
+    const before = [put("u/1", { email: "a", tags: [] })];
+    for (
+      const writes of [[put("u/1", { email: "ab", tags: [] })], [put(`u/${wide}`, { email: wide, tags: [wide, 1] })]]
+    ) {
+      const [free, exact, short] = listOf(3, () => new Driver(isCompact ? 12 : 11));
+      for (const driver of [free, exact, short]) {
+        if (isCompact) driver.store.makeCompact();
+        driver.declare("u", email, tags);
+        driver.run(...before);
+      }
+      free.run(transaction(writes));
+      exact.store.setQuota(free.store.bytes);
+      short.store.setQuota(free.store.bytes - 1);
+      const full = { kind: "operationFailed", position: 0, reason: "storeFull" };
+      assertEquals<unknown>([exact, short].map((driver) => driver.apply(transaction(writes))), [1, full]);
+    }
+  }
+});
