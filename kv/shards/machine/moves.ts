@@ -285,6 +285,7 @@ export class Moves {
     const superseded = this.#state.leaving.get(shard);
     if (superseded !== undefined) this.freeze(superseded);
     hosted.store.placement.isMarked = false;
+    hosted.store.compactAt(this.#clusterVersion);
     const { store } = hosted.store.state;
     if (this.#state.keepsVersions) store.keepVersions(0);
     else store.forgetVersions();

@@ -12,6 +12,9 @@ type Listener = Pick<StateMachine<never, unknown>, "bootstrapped" | "recovered" 
 
 /** Tracks cluster time and the cluster version along the log, and notifies a machine. */
 export class Timeline {
+  /** The entry at which the machine last converted its state, or the first one after such a restore; otherwise 0. */
+  convertedAt = 0;
+  #isConverted = false;
   readonly #machine: Listener;
   #clusterTimeMs = 0;
   /** The cluster version in the last configuration entry. */
@@ -30,9 +33,12 @@ export class Timeline {
   /** Advances to the next entry. Call it before the entry's command is applied. */
   enter(entry: Entry): void {
     if (entry.clusterTimeMs > this.#clusterTimeMs) this.#advanceTime(entry);
-    if (entry.kind !== "configuration") return;
-    this.#useVersion(entry.configuration.version);
-    if (entry.isRecovery) this.#machine.recovered?.(this.#clusterTimeMs, entry.recoveredAtMs);
+    if (entry.kind === "configuration") {
+      this.#useVersion(entry.configuration.version);
+      if (entry.isRecovery) this.#machine.recovered?.(this.#clusterTimeMs, entry.recoveredAtMs);
+    }
+    if (this.#isConverted) this.convertedAt = entry.index;
+    this.#isConverted = false;
   }
 
   /** Continues from a snapshot that the machine has restored. */
@@ -53,6 +59,6 @@ export class Timeline {
 
   #useVersion(clusterVersion: number): void {
     this.#clusterVersion = clusterVersion;
-    this.#machine.usesVersion?.(clusterVersion, this.#clusterTimeMs);
+    if (this.#machine.usesVersion?.(clusterVersion, this.#clusterTimeMs) === true) this.#isConverted = true;
   }
 }
