@@ -121,7 +121,7 @@ function drawOperation(random: SeededRandom): Operation {
     write(),
     { kind: "rename", key: key(), to: key() },
     { kind: "increment", key: key(), by: 10 },
-    { kind: "deletePrefix", prefix: `${random.pick(stems)}sé` },
+    { kind: "deletePrefix", prefix: `${random.pick(stems)}sé`, limit: 100 },
     { kind: "transaction", comparisons: [], then: [write(), write()], else: [] },
     { kind: "transaction", comparisons: [], then: [write(), write(), write(), fails], else: [] },
   ]);

@@ -25,7 +25,7 @@ type Shape = (store: Store, serial: number) => void;
 const encoder = new TextEncoder();
 /** As a replica decodes it, so that no two strings share memory. */
 const own = (text: string): string => decodeUtf8(encoder.encode(text));
-const ownValue = (value: Value): Value => typeof value === "string" ? own(value) : value;
+const ownValue = (value: Value): Value => typeof value === "string" ? own(value) : value.slice();
 const hex = (serial: number): string => (Math.imul(serial, 0x9e3779b1) >>> 0).toString(16).padStart(8, "0");
 const uuid = (serial: number): string => `${hex(serial)}-1111-4222-8333-${hex(~serial)}4444`;
 
@@ -64,6 +64,9 @@ export const shapes: Readonly<Record<string, Shape>> = {
 
 const chargedBytes = 4 * 2 ** 20;
 
+/** V8 may free a store late, which would hide the memory of the next one. */
+const probed: Store[] = [];
+
 function heapBytes(): number {
   return Deno.memoryUsage().heapUsed;
 }
@@ -73,6 +76,7 @@ function probe(name: string, shape: Shape): ShapeProbe[] {
   const before = { real: reachableBytes(), heap: heapBytes() };
   const store = new Store();
   store.makeCompact();
+  probed.push(store);
   const measured = (name: string): ShapeProbe => ({
     name,
     keys: store.size,
