@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { continueHash, emptyHash, type Value } from "../values.ts";
+import { emptyHash, hashUnit, type Value } from "../values.ts";
 import { type BorrowedEntry, IdEntry } from "./entry.ts";
 import { stemLengthOf } from "./stems.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
@@ -20,19 +20,26 @@ export class MeasuredKey {
   readonly text: string;
   /** The size in UTF-8. */
   readonly bytes: number;
+  /** See `continueHash`. */
+  readonly hash: number;
   /** "" unless the key is an index entry. */
   readonly stem: string;
   readonly stemBytes: number;
 
   constructor(text: string) {
+    let hash = emptyHash;
+    let allUnits = 0;
+    // Every write reads its key, so one loop serves the hash and the size.
+    for (let at = 0; at < text.length; at++) {
+      const unit = text.charCodeAt(at);
+      allUnits |= unit;
+      hash = hashUnit(hash, unit);
+    }
     this.text = text;
-    this.bytes = utf8Bytes(text);
+    this.bytes = allUnits < 0x80 ? text.length : utf8Bytes(text);
+    this.hash = hash;
     this.stem = stemOf(text);
     this.stemBytes = this.bytes === text.length ? this.stem.length : utf8Bytes(this.stem);
-  }
-
-  hash(): number {
-    return continueHash(emptyHash, this.text);
   }
 
   /** Returns the charge of the key with a value of this size, without the stem. */
@@ -47,10 +54,16 @@ export class MeasuredKey {
   }
 }
 
+/** A run of entries gets the same string, which a `Map` need not hash again. */
+let lastStem = "";
+
 /** Returns a key's stem, or "". */
 export function stemOf(key: string): string {
   const length = stemLengthOf(key);
-  return length === 0 ? "" : key.slice(0, length);
+  if (length === 0) return "";
+  const stem = key.slice(0, length);
+  if (stem !== lastStem) lastStem = stem;
+  return lastStem;
 }
 
 /** Whether a key is an index entry that ends with its value, which then costs nothing. */

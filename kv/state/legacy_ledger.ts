@@ -21,8 +21,8 @@ export class LegacyLedger {
   encodedBytes = 0;
 
   /** Adds an entry. If `sign` is -1, subtracts it instead. */
-  count(key: MeasuredKey, keyHash: number, entry: BorrowedEntry, sign: 1 | -1): void {
-    this.hash.add(keyHash, entry, sign);
+  count(key: MeasuredKey, entry: BorrowedEntry, sign: 1 | -1): void {
+    this.hash.add(key.hash, entry, sign);
     this.memoryBytes += sign * legacyChargeOf(key, entry, true);
     this.encodedBytes += sign * legacyChargeOf(key, entry, false);
   }

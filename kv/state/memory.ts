@@ -7,9 +7,9 @@
  * 1. **A charge depends only on replicated content**, never on how a replica represents it in memory. For example, one
  *    replica may have built a value by appends, while another read it from a snapshot. Both must refuse the same
  *    writes.
- * 2. **Real memory exceeds the charge by at most an eighth.** Appends cause overhead that is not charged, so
- *    `Store.append` must keep it small. For a string, the overhead is the nodes of V8's rope. For a byte value, it is
- *    the free capacity of the buffer. The same bound limits the dead and free bytes of slabs (`packed/packed_map.ts`).
+ * 2. **Real memory exceeds the charge by at most an eighth,** plus the objects of a small store (`new_entry.ts`): 16 MiB,
+ *    or 512 KiB in a shard. That eighth holds the dead and free bytes of slabs (`packed/packed_map.ts`), and the free
+ *    capacity of appended values. Beyond a small store, about a tenth of the charge is on the heap.
  * 3. **A charge is at least the encoded size.** So the quota also bounds the size of the snapshot. The size of the
  *    snapshot in turn bounds the size of the log.
  * 4. **Everything that grows with the number of keys is charged**, and the quota is checked before it grows. Any new

@@ -25,6 +25,7 @@ import {
   valueOf,
 } from "./entry.ts";
 import { holdsId, type MeasuredKey } from "./key_charges.ts";
+import { crc32OfKept } from "../../raft/common/encoding/kept_bytes.ts";
 import { Utf8Text } from "../../raft/common/encoding/utf8_text.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 
@@ -80,7 +81,8 @@ export function entryOf(value: Value | Utf8Text, version: number): NewEntry {
     return new Entry(stored, version, bytes, hash);
   }
   const encoded = typeof stored === "string" ? encodeText(stored) : stored;
-  const { bytes, hash } = measure(encoded);
+  const bytes = encoded.length;
+  const hash = crc32OfKept(encoded) | 0;
   if (fitsSlab(bytes) && !isBinary) return textEntry(encoded, version, hash);
   // A small view would keep a large network buffer in memory.
   const kept = sharesBuffer(encoded) ? encoded : new Uint8Array(encoded);

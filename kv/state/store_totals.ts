@@ -69,19 +69,18 @@ export class StoreTotals {
 
   /** Counts `entry` instead of `previous`. Once the map has the change, call `stems.settle`. */
   replace(key: MeasuredKey, previous: MaybeEntry, entry: MaybeEntry): void {
-    const keyHash = key.hash();
     if (previous !== undefined) {
-      this.replaced.add(keyHash, key.chargeOf(previous));
-      this.#count(key, keyHash, previous, -1);
+      this.replaced.add(key.hash, key.chargeOf(previous));
+      this.#count(key, previous, -1);
     }
-    if (entry !== undefined) this.#count(key, keyHash, entry, 1);
+    if (entry !== undefined) this.#count(key, entry, 1);
     if (previous === undefined) this.stems.note(key.stem, 1);
     else if (entry === undefined) this.stems.note(key.stem, -1);
   }
 
-  #count(key: MeasuredKey, keyHash: number, entry: BorrowedEntry, sign: 1 | -1): void {
+  #count(key: MeasuredKey, entry: BorrowedEntry, sign: 1 | -1): void {
     this.#entryBytes += sign * key.chargeOf(entry);
-    this.#hash.add(keyHash, entry, sign);
-    this.#ledger?.count(key, keyHash, entry, sign);
+    this.#hash.add(key.hash, entry, sign);
+    this.#ledger?.count(key, entry, sign);
   }
 }
