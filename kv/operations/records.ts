@@ -7,7 +7,7 @@ import { maxPageKeys, maxSpecBytes } from "../limits.ts";
 import { catalogSuffix } from "../state/collections/catalog.ts";
 import { childrenOf } from "../state/indexing/children.ts";
 import { entriesIn } from "../state/indexing/entries.ts";
-import { endsWithId, flattened } from "../state/collections/index_keys.ts";
+import { endsWithId, joined } from "../state/collections/index_keys.ts";
 import type { Collection, Index } from "../state/collections/mod.ts";
 import { valueOf } from "../state/entry.ts";
 import type { ReadableKeys } from "../state/live_keys.ts";
@@ -131,7 +131,7 @@ export function readRecords(state: ReadableState, it: RecordsQuery, maxBytes: nu
   let last: string | null = null;
   let hasMore = false;
   for (const [foundKey, entry] of found) {
-    const key = index === undefined || entry === null ? foundKey : flattened(records + valueOf(entry));
+    const key = index === undefined || entry === null ? foundKey : joined(records, valueOf(entry) as string);
     const record = index === undefined ? entry : live.entry(key);
     if (record) bytes += utf8Bytes(key) + record.bytes + entryOverheadBytes;
     else skipped++;

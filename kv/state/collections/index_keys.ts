@@ -123,16 +123,16 @@ export function entriesOf(indexes: readonly Indexer[], id: string, doc: JsonObje
 }
 
 function entryOfScalars({ prefix, paths, unique }: Indexer, id: string, doc: JsonObject): [IndexEntry] | null {
-  let key = prefix;
+  let values = "";
   let isUnique = unique;
   for (const { names } of paths) {
     const value = valueAt(doc, id, names);
     const part = encodeValue(value);
-    if (part === null || key.length + part.length > maxKeyBytes) return null;
-    key += part;
+    if (part === null || prefix.length + values.length + part.length > maxKeyBytes) return null;
+    values += part;
     isUnique &&= value !== null;
   }
-  return [{ key: flattened(isUnique ? key : key + id), isUnique }];
+  return [{ key: joined(prefix, values, isUnique ? "" : id), isUnique }];
 }
 
 /** Many indexes may share a long array. */
@@ -163,18 +163,12 @@ function entriesOfArrays(
     entries = longer;
     if ((entries[0]?.key.length ?? 0) > maxKeyBytes) return null;
   }
-  for (const entry of entries) entry.key = flattened(entry.isUnique ? entry.key : entry.key + id);
+  for (const entry of entries) entry.key = joined(entry.key, entry.isUnique ? "" : id);
   return entries;
 }
 
-/** V8's optimizer would remove a read whose result is unused. */
-const lastRead = { unit: 0 };
-
-/** The result of `+` is a rope, which slows each comparison of a search. Reading a character flattens it. */
-export function flattened(key: string): string {
-  lastRead.unit = key.charCodeAt(0);
-  return key;
-}
+/** Concatenates the parts of a key. The result of `+` would be a rope, which slows each comparison of a search. */
+export const joined = (...parts: string[]): string => parts.join("");
 
 function valueAt(doc: JsonObject, id: string, names: readonly string[]): unknown {
   let value: unknown = doc;

@@ -192,7 +192,9 @@ export class EntryChanges {
   }
 
   apply(): void {
-    if (this.#removed !== undefined) deleteReserved(this.#tables, [...this.#removed].sort());
+    // They are seldom neighbours, so `deleteReserved` would be slower.
+    for (const key of [...this.#removed ?? []].sort()) writeReserved(this.#tables, key, null);
+    if (this.#keys.length === 0) return;
     this.#tables.store.putAllUnlimited(this.#keys, this.#ids);
     endLifetimes(this.#tables, this.#keys);
   }
