@@ -19,9 +19,14 @@ const aboveSurrogatesLead = 0xe0;
 
 const isSurrogate = (unit: number): boolean => unit >= 0xd800 && unit <= 0xdfff;
 
+/** Up to this length, a loop is faster than the regular expression. */
+const maxLoopLength = 16;
+const nonAscii = /[\u0080-\uffff]/;
+
 /** Returns the size of the code for a range of a key's units. */
 export function codeSize(key: string, from: number, until: number): number {
   let size = until - from;
+  if (size > maxLoopLength && !nonAscii.test(key)) return size;
   for (let at = from; at < until; at++) {
     const unit = key.charCodeAt(at);
     if (unit >= 0x80) size += unit < 0x800 || isSurrogate(unit) ? 1 : 2;
@@ -34,10 +39,10 @@ export function writeCode(key: string, from: number, until: number, bytes: Uint8
   let end = start;
   for (let at = from; at < until; at++) {
     const unit = key.charCodeAt(at);
-    if (unit >= 0x800) {
-      if (!isSurrogate(unit)) bytes[end++] = unit < 0xd800 ? belowSurrogatesLead : aboveSurrogatesLead;
-      bytes[end++] = unit >>> 8;
-    } else if (unit >= 0x80) bytes[end++] = twoByteLead + (unit >>> 8);
+    if (unit >= 0x80) {
+      if (unit >= 0x800 && !isSurrogate(unit)) bytes[end++] = unit < 0xd800 ? belowSurrogatesLead : aboveSurrogatesLead;
+      bytes[end++] = (unit < 0x800 ? twoByteLead : 0) + (unit >>> 8);
+    }
     bytes[end++] = unit;
   }
   return end;

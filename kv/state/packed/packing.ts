@@ -58,19 +58,19 @@ export const minPrefixBytes = 16;
 /** The size of an item that must stay loose. */
 export const unpackable = -1;
 
-function weightOf({ itemBytes }: Pending<unknown>): number {
+function weightOf(itemBytes: number): number {
   return itemBytes === unpackable ? maxWeight : Math.min(Math.max(itemBytes, minWeight), maxWeight);
 }
 
 function totalWeightOf(entries: readonly Pending<unknown>[]): number {
   let weight = 0;
-  for (const entry of entries) weight += weightOf(entry);
+  for (let at = 0; at < entries.length; at++) weight += (entries[at] as Pending<unknown>).weight;
   return weight;
 }
 
 /** Returns the size at which a leaf with entries like these is full. Without any, it assumes heavy ones. */
-export function fullSizeOf(entries: readonly Pending<unknown>[] = []): number {
-  const meanWeight = entries.length === 0 ? maxWeight : totalWeightOf(entries) / entries.length;
+export function fullSizeOf(entries: readonly Pending<unknown>[] = [], weight: number = totalWeightOf(entries)): number {
+  const meanWeight = entries.length === 0 ? maxWeight : weight / entries.length;
   return Math.max(4, Math.floor(thresholds.leafSize * minWeight / meanWeight));
 }
 
@@ -80,20 +80,20 @@ export function isOverweight(fullSize: number, bytes: number): boolean {
 }
 
 /** Cuts entries into parts of equal weight: by default, as few as fit into leaves. */
-export function partsOf<Item>(
-  entries: readonly Pending<Item>[],
-  count: number = Math.ceil(entries.length / fullSizeOf(entries)),
-): (readonly Pending<Item>[])[] {
-  const parts: Pending<Item>[][] = [];
+export function partsOf<Item>(entries: readonly Pending<Item>[], count?: number): (readonly Pending<Item>[])[] {
   const total = totalWeightOf(entries);
-  let weight = 0;
+  const share = total / (count ?? Math.ceil(entries.length / fullSizeOf(entries, total)));
+  const parts: Pending<Item>[][] = [];
+  let weightBefore = 0;
   let from = 0;
-  for (let at = 0; at < entries.length - 1; at++) {
-    weight += weightOf(entries[at] as Pending<Item>);
-    // Cut if the middle of the next entry is beyond this part's share.
-    if ((weight + weightOf(entries[at + 1] as Pending<Item>) / 2) * count <= (parts.length + 1) * total) continue;
-    parts.push(entries.slice(from, at + 1));
-    from = at + 1;
+  for (let at = 0; at < entries.length; at++) {
+    const { weight } = entries[at] as Pending<Item>;
+    // An entry begins a part if its middle is beyond the shares of the earlier parts.
+    if (at > from && weightBefore + weight / 2 > (parts.length + 1) * share) {
+      parts.push(entries.slice(from, at));
+      from = at;
+    }
+    weightBefore += weight;
   }
   return [...parts, entries.slice(from)];
 }
@@ -127,13 +127,14 @@ export function itemSizeOf<Item>(codec: ItemCodec<Item>, key: string, item: Item
 /** An entry on its way into a new slab: a record of an old one, or a key and an item. */
 export class Pending<Item> {
   /** Null unless the entry is a record. */
-  readonly source: Uint8Array | null;
-  readonly record: number;
-  readonly key: string;
-  readonly item: Item | undefined;
-  readonly itemBytes: number;
+  declare readonly source: Uint8Array | null;
+  declare readonly record: number;
+  declare readonly key: string;
+  declare readonly item: Item | undefined;
+  declare readonly itemBytes: number;
+  declare readonly weight: number;
   /** Whether its new record gets spare bytes. */
-  isGrowing: boolean;
+  declare isGrowing: boolean;
   /** The size and the offset of its new record, once they are known. */
   size = 0;
   target = 0;
@@ -144,6 +145,7 @@ export class Pending<Item> {
     this.key = key;
     this.item = item;
     this.itemBytes = bytes;
+    this.weight = weightOf(bytes);
     this.isGrowing = source !== null && spareSize(source, record) > 0;
   }
 
@@ -167,7 +169,8 @@ export class Pending<Item> {
 
 /** Consecutive records with the same stem, or with none. They share their longest common prefix. */
 interface Group<Item> {
-  readonly stem: string;
+  /** The least string after all keys with the stem; null without a stem. */
+  readonly end: string | null;
   readonly firstKey: string;
   readonly members: Pending<Item>[];
   /** The length of the prefix, in code units and in bytes. */
@@ -181,9 +184,11 @@ export class Layout<Item> {
   /** The size of the prefixes, records and slots; 0 if there is no record. */
   readonly liveBytes: number = 0;
   readonly spareBytes: number = 0;
+  readonly hasLoose: boolean;
 
   constructor(entries: readonly Pending<Item>[]) {
     this.#groups = groupsOf(entries);
+    this.hasLoose = this.#groups.reduce((sum, { members }) => sum + members.length, 0) < entries.length;
     if (this.#groups.length === 0) return;
     let liveBytes = prefixHeadBytes + slotBytes * entries.length;
     let spareBytes = 0;
@@ -225,8 +230,8 @@ function groupsOf<Item>(entries: readonly Pending<Item>[]): Group<Item>[] {
     // A prefix includes the stem, so few keys have to be read.
     if (source === null || source !== lastSource || prefix !== lastPrefix) {
       const key = entry.readKey();
-      if (group === undefined || !hasStem(key, group.stem)) {
-        group = { stem: key.slice(0, stemLengthOf(key)), firstKey: key, members: [], prefixLength: 0, prefixBytes: 0 };
+      if (group === undefined || !continuesGroup(key, group)) {
+        group = { end: endOfStem(key), firstKey: key, members: [], prefixLength: 0, prefixBytes: 0 };
         groups.push(group);
       }
     }
@@ -237,15 +242,24 @@ function groupsOf<Item>(entries: readonly Pending<Item>[]): Group<Item>[] {
   return groups;
 }
 
-const hasStem = (key: string, stem: string): boolean => stem === "" ? stemLengthOf(key) === 0 : key.startsWith(stem);
+function endOfStem(key: string): string | null {
+  const length = stemLengthOf(key);
+  // A stem ends with "/", and "0" is the next character.
+  return length === 0 ? null : `${key.slice(0, length - 1)}0`;
+}
+
+/** Whether a key belongs to the group of its predecessor. A comparison is much faster than `startsWith`. */
+function continuesGroup(key: string, { end }: Group<unknown>): boolean {
+  return end === null ? stemLengthOf(key) === 0 : key < end;
+}
 
 function choosePrefix<Item>(group: Group<Item>): void {
   const { firstKey, members } = group;
   const lastKey = (members.at(-1) as Pending<Item>).readKey();
-  let length = group.stem.length;
+  let length = group.end?.length ?? 0;
   while (length < firstKey.length && firstKey.charCodeAt(length) === lastKey.charCodeAt(length)) length++;
   const size = codeSize(firstKey, 0, length);
-  if (group.stem === "" && size < minPrefixBytes) return;
+  if (group.end === null && size < minPrefixBytes) return;
   group.prefixLength = length;
   group.prefixBytes = size;
 }

@@ -96,23 +96,29 @@ export function addUsers(bytes: Uint8Array, prefix: number, added: number): numb
 
 /** The code of the *sought key*, to which records are compared. */
 const sought = new Uint8Array(3 * maxRecordBytes);
-/** A write seeks its key several times. */
-let soughtKey = "";
-let soughtKeySize = 0;
+const soughtKey = { size: 0, isAscii: true, hash: 0 };
 
 /** Sets the sought key, and returns its size. A very long one is cut, but stays longer than the key of any record. */
 export function seek(key: string): number {
-  if (key === soughtKey) return soughtKeySize;
   const length = Math.min(key.length, maxRecordBytes);
-  let at = 0;
-  for (; at < length; at++) {
+  let allBits = 0;
+  let hash = 0;
+  for (let at = 0; at < length; at++) {
     const unit = key.charCodeAt(at);
-    if (unit >= 0x80) break;
     sought[at] = unit;
+    allBits |= unit;
+    hash = ((hash << 5) + hash + unit) | 0;
   }
-  soughtKey = key;
-  soughtKeySize = at === length ? length : writeCode(key, at, length, sought, at);
-  return soughtKeySize;
+  soughtKey.isAscii = allBits < 0x80;
+  soughtKey.size = soughtKey.isAscii ? length : writeCode(key, 0, length, sought, 0);
+  // Small enough for V8 not to allocate the number.
+  soughtKey.hash = hash & 0x3fff_ffff;
+  return soughtKey.size;
+}
+
+/** Returns a hash of the sought key. {@link seek} computes it, which saves a second loop over the key. */
+export function soughtHash(): number {
+  return soughtKey.hash;
 }
 
 /** Writes a prefix that is the first `size` bytes of the sought key. */
@@ -131,13 +137,13 @@ export function writeSoughtRecord(
 ): void {
   const cut = prefixSize(bytes, prefix);
   setRecordSize(bytes, record, size, spare);
-  setSuffixSize(bytes, record, soughtKeySize - cut, soughtKeySize === soughtKey.length);
+  setSuffixSize(bytes, record, soughtKey.size - cut, soughtKey.isAscii);
   setPrefix(bytes, record, prefix);
   if (prefix !== emptyPrefix) addUsers(bytes, prefix, 1);
-  copyBytes(sought, cut, soughtKeySize - cut, bytes, record + recordHeadBytes);
+  copyBytes(sought, cut, soughtKey.size - cut, bytes, record + recordHeadBytes);
 }
 
-/** Returns the first position from `from` on at which the bytes at `start` differ from the sought key, up to `until`. */
+/** Returns the first position in a range at which the bytes at `start` differ from the sought key, or `until`. */
 function firstDifference(bytes: Uint8Array, start: number, from: number, until: number): number {
   let at = from;
   while (at < until && bytes[start + at] === sought[at]) at++;

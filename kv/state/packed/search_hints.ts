@@ -10,23 +10,17 @@
 
 /** The table has 2^19 hints of two bytes, which covers the popular keys of a large store. */
 const slotBits = 19;
-/** Only this many code units are hashed. Keys differ most at their end. */
-const hashedUnits = 24;
 
 /** Allocated when a key is first found in a packed leaf, so a small store does not pay for it. */
 let positions: Uint16Array | undefined;
 
-/** Returns the place of a key's hint. */
-export function hintSlotOf(key: string): number {
-  let hash = 0;
-  for (let at = Math.max(0, key.length - hashedUnits); at < key.length; at++) {
-    hash = (33 * hash + key.charCodeAt(at)) | 0;
-  }
+/** Returns the place of the hint for a key with this hash. */
+export function hintSlotOf(hash: number): number {
   // Fibonacci hashing (Knuth, volume 3, section 6.4).
   return Math.imul(hash, 0x9e3779b1) >>> (32 - slotBits);
 }
 
-/** Returns the position at which to begin a search among `size` entries: the hint if it is one of them, or the middle. */
+/** Returns the position at which to begin a search among `size` entries: the hint if it is valid, or the middle. */
 export function firstProbe(slot: number, size: number): number {
   // The table holds the position plus 1, and 0 for none.
   const position = (positions?.[slot] ?? 0) - 1;

@@ -73,7 +73,7 @@ export class OrderedMap<Item> {
   #isPositionKnown = false;
   /**
    * These fields cache the last search of {@link get}, so that a following call with the same key need not repeat it.
-   * `#foundAt` is negative if the key is missing. Any change to the map clears the cache, by setting `#foundLeaf` to null.
+   * `#foundAt` is negative if the key is missing. Any change to the map sets `#foundLeaf` to null.
    */
   #foundLeaf: Leaf<Item> | null = null;
   #foundKey = "";

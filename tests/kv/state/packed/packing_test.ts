@@ -49,7 +49,7 @@ const indexShapes = {
 };
 
 for (const [name, keyOf] of Object.entries(indexShapes)) {
-  Deno.test(`packedMap: ${name} stay within 9/8 of the charge, while they are added and deleted`, () => {
+  Deno.test(`packedMap: entries stay within 9/8 of their charge, also after deletions: ${name}`, () => {
     const random = new SeededRandom(1);
     const { map, slabBytes } = measuredMap();
     const keys = numbered(4_000, keyOf).map((key) => ({ key, rank: random.next() }))
