@@ -5,8 +5,7 @@ import { inWorld, numberOf } from "../in_world.ts";
 
 /** A heap so small that the quota has its minimum of 1 MiB. */
 const heapLimitOf = (): number => 1;
-/** 300 kB of UTF-8, and 600 kB of memory. */
-const wide = "€".padEnd(300_000, "x");
+const large = "x".repeat(600_000);
 
 Deno.test("shards: a move into a full group waits until the group has space", () =>
   inWorld(
@@ -17,7 +16,7 @@ Deno.test("shards: a move into a full group waits until the group has space", ()
       const keys = Array.from({ length: 40 }, (_, at) => `key${at}`);
       const isDone = (call: Promise<unknown>): Promise<boolean> => call.then(() => true, () => false);
       const stored: string[] = [];
-      for (const key of keys) if (await isDone(clerk.put(key, wide.slice(0, 50_000)))) stored.push(key);
+      for (const key of keys) if (await isDone(clerk.put(key, large.slice(0, 100_000)))) stored.push(key);
       assertEquals(stored.length, 20);
 
       const number = numberOf(await controller.leave([1], { force: true }));
@@ -59,7 +58,7 @@ Deno.test("shards: a group's quota drops only after the switch, and not below wh
     const clerk = world.clerk();
     const quota = (): number => world.server(world.leaderOf(1) ?? "")?.status().quotaBytes ?? 0;
     await world.controller().join(world.groups(1));
-    for (const key of ["a", "b", "c"]) await clerk.put(key, wide);
+    for (const key of ["a", "b", "c"]) await clerk.put(key, large);
     const before = quota();
     [version, heapBytes] = [currentVersion + 1, 1];
     world.turnOff(1);
