@@ -1,0 +1,106 @@
+/** Tests that the data of every release reaches storage format 8 (cluster version 12) whole, and opens again. */
+import { assert, assertEquals, assertGreater, assertLessOrEqual } from "@std/assert";
+import { Buffer } from "node:buffer";
+import { globSync } from "node:fs";
+import { basename, dirname } from "node:path";
+import { KvMachine } from "../../kv/machine/machine.ts";
+import { ShardGroupMachine } from "../../kv/shards/machine/machine.ts";
+import { owned } from "../../kv/state/entry.ts";
+import { rebuildStore } from "../../kv/stopped_store.ts";
+import { compactSince } from "../../kv/version.ts";
+import { Clerk, KvServer, type KvServerOptions } from "../../mod.ts";
+import { Sessions } from "../../raft/rsm/service/server/sessions.ts";
+import { until } from "../support/until.ts";
+import { address, coverBySnapshot } from "./data/stages.ts";
+import { StoredData } from "./data/stored_data.ts";
+import { releases } from "./releases.ts";
+
+type Machine = Awaited<ReturnType<typeof rebuildStore>>["machine"];
+
+/** The names of the nodes that run a program, and no store. */
+const programNode = /^[rmj]\d$/;
+
+function storesOf(machine: Machine): KvMachine[] {
+  if (!(machine instanceof ShardGroupMachine)) {
+    return [(machine as Sessions<never, never, never, never>).inner as never];
+  }
+  return [...machine.state.serving].sort(([left], [right]) => left - right).map(([, { store }]) => store);
+}
+
+function contentsOf({ state: { store, expiries, leases, table, idempotency } }: KvMachine): unknown {
+  const entries = Array.from(store.entries.range(), ([key, entry]) => {
+    const { value, version } = owned(entry);
+    return [key, value, version, expiries.expiryOf(key), leases.leaseOf(key)];
+  });
+  return { entries, leases: leases.size, table: [table.size, table.digest], records: idempotency.size };
+}
+
+async function snapshotOf(machine: Machine): Promise<Uint8Array[]> {
+  return await Array.fromAsync((await machine.snapshot()).chunks(), (chunk) => chunk.slice());
+}
+
+/** Starts a cluster at version 12 until each node has a compact snapshot, and then again. */
+async function checkRestart(data: StoredData, nodes: readonly (KvServerOptions & { dataDir: string })[]) {
+  const run = async (step: (servers: KvServer[], clerk: Clerk) => Promise<unknown>): Promise<unknown> => {
+    await using stack = new AsyncDisposableStack();
+    const servers: KvServer[] = [];
+    for (const node of nodes) {
+      servers.push(stack.use(await KvServer.start({ ...node, upgradeAfterMs: 0, maxRaftState: 4_000 })));
+    }
+    const clerk = stack.use(new Clerk(nodes.map(({ listen }) => listen), data.client));
+    const before = await Array.fromAsync(clerk.snapshot());
+    assertGreater(before.length, 2_000);
+    await until("the switch", () => servers.every((server) => server.status().clusterVersion >= compactSince));
+    await step(servers, clerk);
+    assertEquals(await Array.fromAsync(clerk.snapshot()), before);
+    await until("equal replicas", () => new Set(servers.map((server) => server.status().hash)).size === 1);
+    return [before, servers[0]!.status().hash];
+  };
+  const first = await run(async (servers, clerk) => {
+    for (const server of servers) await coverBySnapshot(server, () => clerk.delete("missing".repeat(500)));
+  });
+  for (const { dataDir } of nodes) {
+    const newest = globSync(`${dataDir}/snapshot-*.snap`).sort().at(-1)!;
+    assert(Buffer.from(await Deno.readFile(newest)).includes("balsa-kv\x06"), `${newest} is not compact`);
+  }
+  assertEquals(await run(() => Promise.resolve()), first);
+}
+
+for (const { name: release } of releases) {
+  Deno.test(`data of ${release}: every store and shard keeps its contents in a compact snapshot`, async () => {
+    await using data = await StoredData.of(release);
+    const directories = globSync(`${data.directory}/**/meta`).map(dirname);
+    const ofStores = directories.filter((directory) => !programNode.test(basename(directory)));
+    assertGreater(ofStores.length, 6);
+    for (const directory of ofStores) {
+      const { machine, doubts, wrongSnapshots, newest } = await rebuildStore(directory, { index: Infinity });
+      assertEquals([doubts, wrongSnapshots], [null, []]);
+      const contents = storesOf(machine).map(contentsOf);
+      const charges = storesOf(machine).map(({ state }) => state.store.memoryBytes);
+      machine.usesVersion?.(compactSince, newest.clusterTimeMs);
+      const snapshot = await snapshotOf(machine);
+      const copy: Machine = machine instanceof ShardGroupMachine ? machine.emptyCopy() : new Sessions(new KvMachine());
+      await copy.restore(ReadableStream.from(snapshot));
+      assertEquals(storesOf(copy).map(contentsOf), contents, directory);
+      assertEquals(await snapshotOf(copy), snapshot, directory);
+      for (const [at, { state: { store } }] of storesOf(copy).entries()) {
+        assert(store.isCompact, directory);
+        assertLessOrEqual(store.memoryBytes, charges[at]!, directory);
+      }
+    }
+  });
+
+  Deno.test(`data of ${release}: a three-node store switches, and restarts from compact snapshots`, async () => {
+    await using data = await StoredData.of(release);
+    const peers = { n1: address(1), n2: address(2), n3: address(3) };
+    const nodeOf = async ([id, listen]: [string, string]) => (
+      { ...data.node, id, listen, peers, dataDir: await data.nodeAt(`store/${id}`) }
+    );
+    await checkRestart(data, await Promise.all(Object.entries(peers).map(nodeOf)));
+  });
+
+  Deno.test(`data of ${release}: a restored backup restarts from a compact snapshot`, async () => {
+    await using data = await StoredData.of(release);
+    await checkRestart(data, [await data.restored("store.backup")]);
+  });
+}

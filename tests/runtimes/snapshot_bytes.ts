@@ -1,0 +1,28 @@
+/**
+ * Prints the hashes and the snapshots of a store, which must not depend on the runtime. Each runtime has its own CRC-32
+ * and its own code for UTF-8.
+ *
+ * @module
+ */
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { compactSince } from "../../kv/version.ts";
+import { overrideThresholds } from "../../raft/common/hooks/thresholds.ts";
+import { variedStore } from "../kv/machine/varied_store.ts";
+import { snapshotOf } from "../kv/snapshots.ts";
+import type { Driver } from "../kv/state/collections/driver.ts";
+
+function describe({ machine, store }: Driver): string {
+  const checksum = createHash("sha256").update(snapshotOf(machine)).digest("hex");
+  return [store.isCompact ? "compact" : "legacy", store.hash(), machine.digest(), store.bytes, checksum].join(" ");
+}
+
+for (const smallStoreKeys of [undefined, 0]) {
+  using _layout = overrideThresholds((name) => name === "kvEntry.smallStoreKeys" ? smallStoreKeys : undefined);
+  const switched = variedStore(compactSince - 1).restarted();
+  switched.switchTo(compactSince);
+  for (const driver of [variedStore(compactSince - 1), variedStore(compactSince), switched]) {
+    assert.equal(describe(driver.restarted()), describe(driver));
+    console.log(describe(driver));
+  }
+}
