@@ -30,7 +30,7 @@ export const collectionMutants: readonly Mutant[] = [
     origin: "invariant 6: a build that meets a duplicate fails",
     file: "kv/state/indexing/build.ts",
     find: "if (taken !== null) {",
-    replace: "if (false) {",
+    replace: "if (taken !== null && nowMs < 0) {",
     whyItMatters: "a unique index is kept although a value repeats",
     focus: "collections",
   },
