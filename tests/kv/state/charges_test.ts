@@ -1,7 +1,6 @@
 /** The charges and the hash of a compact store, and the switch to them. */
 import { assert, assertEquals, assertLessOrEqual, assertNotEquals } from "@std/assert";
 import { KvMachine } from "../../../kv/machine/machine.ts";
-import type { Operation } from "../../../kv/operations/mod.ts";
 import { owned } from "../../../kv/state/entry.ts";
 import { entryOf, withVersion } from "../../../kv/state/new_entry.ts";
 import { Store } from "../../../kv/state/store.ts";
@@ -10,6 +9,7 @@ import { compactSince } from "../../../kv/version.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { received } from "../../support/operations.ts";
 import { setThresholds } from "../../support/thresholds.ts";
+import { drawVariedWrite } from "../../support/varied_writes.ts";
 
 function compactStore(maxBytes?: number): Store {
   const store = new Store(maxBytes === undefined ? {} : { maxBytes });
@@ -102,31 +102,6 @@ function rebuilt(store: Store): Store {
   return copy;
 }
 
-function drawOperation(random: SeededRandom): Operation {
-  const stems = ["", "k", "a@i/1/", "a@i/2/", "пользователи@i/1/", `${"long/".repeat(100)}b@i/1/`, "a@i/"];
-  const key = () => `${random.pick(stems)}s${random.pick(["", "é"])}#${random.pick(["", "1", "11", "я1"])}`;
-  const texts = ["", "1", "1", "11", "я", "я1", "#1", "😀".repeat(60), "x".repeat(300), `€${"x".repeat(5_000)}`];
-  const value = () => random.integer(6) === 0 ? new Uint8Array(random.pick([1, 5_000])).fill(49) : random.pick(texts);
-  const write = () =>
-    random.pick(
-      [
-        { kind: "put", key: key(), value: value() },
-        { kind: "append", key: key(), value: value() },
-        { kind: "delete", key: key() },
-      ] as const,
-    );
-  const fails = { kind: "increment", key: "text", by: 1 } as const;
-  return random.pick<Operation>([
-    write(),
-    write(),
-    { kind: "rename", key: key(), to: key() },
-    { kind: "increment", key: key(), by: 10 },
-    { kind: "deletePrefix", prefix: `${random.pick(stems)}sé`, limit: 100 },
-    { kind: "transaction", comparisons: [], then: [write(), write()], else: [] },
-    { kind: "transaction", comparisons: [], then: [write(), write(), write(), fails], else: [] },
-  ]);
-}
-
 function machineAt(clusterVersion: number): KvMachine {
   const machine = new KvMachine();
   machine.usesVersion(clusterVersion);
@@ -153,7 +128,7 @@ Deno.test("charges: after any history, the totals equal a recomputation, and the
     const machines = [machineAt(compactSince - 1), machineAt(compactSince)];
     const totalsOf = (store: Store) => [store.bytes, store.hash()];
     for (let sequence = 2; sequence < 400; sequence++) {
-      const operation = drawOperation(random);
+      const operation = drawVariedWrite(random);
       const outcomes = machines.map((machine) => {
         if (random.integer(50) === 0) restore(machine, machine.snapshot());
         return machine.apply(received(operation).decoded, { sequence, clusterTimeMs: sequence });
@@ -175,7 +150,7 @@ Deno.test("switch: a snapshot that began before it stays a legacy one", () => {
   using _ = setThresholds({ "kvEntry.smallStoreKeys": 0, "kvPackedMap.leafSize": 4 });
   const machine = machineAt(compactSince - 1);
   const random = new SeededRandom(1);
-  for (let at = 2; at < 100; at++) machine.apply(drawOperation(random), { sequence: at, clusterTimeMs: at });
+  for (let at = 2; at < 100; at++) machine.apply(drawVariedWrite(random), { sequence: at, clusterTimeMs: at });
   const before = machine.statistics();
   const slices = machine.snapshot();
   machine.usesVersion(compactSince);

@@ -5,7 +5,7 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import { keyOverheadBytes, largestNumber, maxResultBytes, maxValueBytes } from "../../../kv/limits.ts";
+import { largestNumber, maxResultBytes, maxValueBytes } from "../../../kv/limits.ts";
 import type { PrefixSize, RangeEntry } from "../../../kv/operations/answers.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { AsSent } from "../../support/operations.ts";
@@ -103,7 +103,7 @@ export class Model {
       const end = rest.findIndex((character) => [...separators].includes(character));
       const name = prefix + rest.slice(0, end + 1).join("");
       const { keys, bytes } = groups.get(name) ?? { keys: 0, bytes: 0 };
-      const size = Buffer.byteLength(key) + Buffer.byteLength(this.entry(key)?.value ?? "") + keyOverheadBytes;
+      const size = Buffer.byteLength(key) + Buffer.byteLength(this.entry(key)?.value ?? "") + 48;
       groups.set(name, { prefix: name, keys: keys + 1, bytes: bytes + size });
     }
     return [...groups.values()].sort(byPrefix);
