@@ -7,8 +7,8 @@
  * 1. **A charge depends only on replicated content**, never on how a replica represents it in memory. For example, one
  *    replica may have built a value by appends, while another read it from a snapshot. Both must refuse the same
  *    writes.
- * 2. **Real memory exceeds the charge by at most an eighth,** plus the objects of a small store (`new_entry.ts`): 16 MiB,
- *    or 512 KiB in a shard. That eighth holds the dead and free bytes of slabs (`packed/packed_map.ts`), and the free
+ * 2. **Real memory exceeds the charge by at most an eighth,** plus the objects of a small store (`new_entry.ts`): 24 MiB,
+ *    or 768 KiB in a shard. That eighth holds the dead and free bytes of slabs (`packed/packed_map.ts`), and the free
  *    capacity of appended values. Beyond a small store, about a tenth of the charge is on the heap.
  * 3. **A charge is at least the encoded size.** So the quota also bounds the size of the snapshot. The size of the
  *    snapshot in turn bounds the size of the log.

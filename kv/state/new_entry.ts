@@ -40,11 +40,13 @@ const thresholds = defineThresholds("kvEntry", {
    * and cannot share its values with the watch history.
    */
   smallStoreKeys: { normal: 32_768, tiny: 0 },
+  /** Up to this charge, a small store keeps text as a string even if that takes twice its size, which speeds up reads. */
+  wideTextBytes: { normal: 12 * 1024 * 1024, tiny: 0 },
   /** A {@link LongEntry} keeps a buffer of at most this multiple of its size alive. The quota does not count the excess. */
   sharedBufferFactor: { normal: 1 + 1 / 32, tiny: 1024 * 1024 },
 });
 
-/** A store that is charged more is not small either, because the values of a small one are on the heap. */
+/** A store that is charged more packs its entries even if it is small, because loose values are on the heap. */
 const maxSmallStoreBytes = 64 * 1024 * 1024;
 
 /**
@@ -53,13 +55,19 @@ const maxSmallStoreBytes = 64 * 1024 * 1024;
  */
 const shardShare = 1 / 32;
 
-/** The strings of a loose entry may exceed their charge by a sixteenth, and by this many bytes. */
+/** The strings of a loose entry may exceed their {@link looseFactorOf} by this many bytes. */
 const maxLooseExcessBytes = 96;
 
-/** Whether a store or shard of this size keeps new entries as objects. */
-export function isSmallStore(keyCount: number, isShard: boolean, bytes = 0): boolean {
+/** Whether a store or shard with this many keys is small. */
+export function isSmallStore(keyCount: number, isShard: boolean): boolean {
+  return keyCount < (isShard ? shardShare : 1) * thresholds.smallStoreKeys;
+}
+
+/** Returns the multiple of their charge that the strings of a new entry may take, for it to stay an object; 0 if none may. */
+export function looseFactorOf(keyCount: number, bytes: number, isShard: boolean): number {
   const share = isShard ? shardShare : 1;
-  return keyCount < share * thresholds.smallStoreKeys && bytes < share * maxSmallStoreBytes;
+  if (!isSmallStore(keyCount, isShard) || bytes >= share * maxSmallStoreBytes) return 0;
+  return bytes < share * thresholds.wideTextBytes ? 2 : 17 / 16;
 }
 
 /** Whether a value of this size may be packed. */
@@ -145,11 +153,11 @@ function spaceFor(bytes: number, isText: boolean): Uint8Array {
 export function storedForm<Given extends BorrowedEntry>(
   key: MeasuredKey,
   entry: Given,
-  isSmall: boolean,
+  looseFactor: number,
 ): Given | StoreEntry {
   if (key.stemBytes > 0 && !isBinary(entry) && entry.bytes <= key.bytes) {
     const id = valueOf(entry);
-    if (holdsId(key, id)) return idEntryOf(key, id as string, entry.version, isSmall);
+    if (holdsId(key, id)) return idEntryOf(key, id as string, entry.version, looseFactor);
   }
   if (entry instanceof LongEntry) return entry;
   const { version, bytes, hash, legacy } = entry;
@@ -158,21 +166,26 @@ export function storedForm<Given extends BorrowedEntry>(
     const encoded = typeof stored === "string" ? encodeText(stored) : new Uint8Array(stored);
     return Object.assign(new LongEntry(encoded, isBinary(entry), version, hash), { legacy });
   }
-  if (!isSmall) return entry;
+  if (looseFactor === 0) return entry;
   const value = valueOf(entry);
-  return mayBeLoose(key, heapBytesOf(value, bytes), bytes)
+  return mayBeLoose(key, heapBytesOf(value, bytes), bytes, looseFactor)
     ? new LooseEntry(value, version, bytes, hash, legacy)
     : entry;
 }
 
 /** Returns the entry of a key that {@link holdsId}. */
-export function idEntryOf(key: MeasuredKey, id: string, version: number, isSmall: boolean): IdEntry {
-  return new IdEntry(id, version, isSmall && mayBeLoose(key, id.length, 0));
+export function idEntryOf(key: MeasuredKey, id: string, version: number, looseFactor: number): IdEntry {
+  return new IdEntry(id, version, looseFactor > 0 && mayBeLoose(key, id.length, 0, looseFactor));
 }
 
-function mayBeLoose({ text, bytes, stemBytes }: MeasuredKey, valueHeapBytes: number, valueCharge: number): boolean {
+function mayBeLoose(
+  { text, bytes, stemBytes }: MeasuredKey,
+  valueHeapBytes: number,
+  valueCharge: number,
+  factor: number,
+): boolean {
   const charge = bytes - stemBytes + valueCharge;
-  return heapBytesOf(text, bytes) + valueHeapBytes <= charge + (charge >>> 4) + maxLooseExcessBytes;
+  return heapBytesOf(text, bytes) + valueHeapBytes <= factor * charge + maxLooseExcessBytes;
 }
 
 /**

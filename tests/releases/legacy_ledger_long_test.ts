@@ -13,14 +13,14 @@ Deno.test("legacy ledger: refusals, digests, sizes and snapshots equal those of 
   for (const [seed, countsMemory] of [true, true, false, false].entries()) {
     using _ = setThresholds({ "kvEntry.smallStoreKeys": seed % 2 * 1_000, "kvPackedMap.leafSize": 4 });
     const random = new SeededRandom(seed);
-    const machines = [KvMachine, release.KvMachine].map((Machine) => new Machine({ maxBytes: 60_000 }));
+    const machines = [KvMachine, release.KvMachine].map((Machine) => new Machine({ maxBytes: 20_000 }));
     for (const machine of machines) {
       machine.usesVersion(compactSince - 1);
       if (countsMemory) machine.bootstrapped(0);
       machine.apply({ kind: "put", key: "text", value: "no number" }, { sequence: 1, clusterTimeMs: 1 });
     }
     let isRefused = false;
-    for (let sequence = 2; sequence < 2_000; sequence++) {
+    for (let sequence = 2; sequence < 600; sequence++) {
       const write = drawVariedWrite(random);
       const outcome = alike(machines, (machine) => machine.apply(write, { sequence, clusterTimeMs: sequence }));
       isRefused ||= typeof outcome === "object" && "reason" in outcome && outcome.reason === "storeFull";

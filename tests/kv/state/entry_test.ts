@@ -23,6 +23,7 @@ import { Store } from "../../../kv/state/store.ts";
 import { Slab } from "../../../kv/state/packed/slab.ts";
 import type { Value } from "../../../kv/values.ts";
 import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
+import { setThresholds } from "../../support/thresholds.ts";
 
 const ascii = [0, 1, 48, 49, 8_192].map((length) => "x".repeat(length));
 const texts = ["é", "\ufeffa", "😀".repeat(20), `${"x".repeat(8_190)}\u0100`];
@@ -86,6 +87,15 @@ Deno.test("entry: an index entry packs only its version and the length of its id
     assertEquals([entryCodec.sizeOf(entry, key), pack(entry, key).borrowed], [4, entry]);
     assertEquals({ bytes: entry.bytes, hash: entry.hash }, measure(id));
   }
+});
+
+Deno.test("entry: a small store keeps text that is mostly ASCII as a string only while it has little data", () => {
+  using _ = setThresholds({ "kvEntry.wideTextBytes": 1_500, "kvPackedMap.leafSize": 4 });
+  const store = new Store();
+  const wide = `€${"x".repeat(999)}`;
+  const written = [wide, wide, wide, "x".repeat(1_000), "天".repeat(1_000)];
+  written.forEach((value, at) => store.put(`${at}`, value));
+  assertEquals(written.map((_, at) => store.entry(`${at}`) instanceof LooseEntry), [true, true, false, true, true]);
 });
 
 Deno.test("entry: a value above 8 KiB stays bytes, and text is answered from those", () => {

@@ -10,6 +10,7 @@ import type { KvAnswer } from "../../../kv/operations/answers.ts";
 import type { KvQuery } from "../../../kv/operations/queries.ts";
 import { leaseMemory } from "../../../kv/state/memory.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
+import { compactSince } from "../../../kv/version.ts";
 import { Sessions } from "../../../raft/rsm/service/server/sessions.ts";
 import { reachableBytes } from "../../lab/memory/reachable_bytes.ts";
 import { type DataKind, dataKinds, leaseCount } from "../../support/data_kinds.ts";
@@ -18,6 +19,7 @@ import { setThresholds } from "../../support/thresholds.ts";
 /** The reachable memory of a full store, as fractions of its quota. */
 export interface Probe {
   readonly name: string;
+  readonly keys: number;
   /** After the writes. */
   readonly written: number;
   /** After restoring its own snapshot. */
@@ -33,7 +35,7 @@ export interface Probe {
 
 type KvSessions = Sessions<Operation, Outcome, KvQuery, KvAnswer>;
 
-const quotaBytes = 8 * 2 ** 20;
+export const quotaBytes = 4 * 2 ** 20;
 
 function fill(sessions: KvSessions, kind: DataKind): void {
   const codec = sessions.commandCodec;
@@ -51,12 +53,15 @@ function fill(sessions: KvSessions, kind: DataKind): void {
 }
 
 function probe(name: string, kind: DataKind): Probe {
-  const sessions = new Sessions(new KvMachine({ maxBytes: quotaBytes, maxHistoryBytes: 1, maxArchiveBytes: 1 }));
+  const machine = new KvMachine({ maxBytes: quotaBytes, maxHistoryBytes: 1, maxArchiveBytes: 1 });
+  const sessions = new Sessions(machine);
+  sessions.usesVersion(compactSince);
   sessions.bootstrapped(1);
   let emptyBytes = reachableBytes();
   const share = (): number => (reachableBytes() - emptyBytes) / quotaBytes;
   fill(sessions, kind);
   const written = share();
+  const { keys, openKvKeys = 0 } = machine.statistics();
 
   const slices = Array.from(sessions.slices(), (slice) => slice.slice());
   emptyBytes += slices.reduce((sum, { buffer }) => sum + buffer.byteLength, 0);
@@ -69,7 +74,7 @@ function probe(name: string, kind: DataKind): Probe {
   const pinned = share();
   // Use `pass` and `slices` here, so that they cannot be garbage collected before the last measurement.
   if (pass.next().done && slices.length === 0) throw new Error("the snapshot is empty");
-  return { name, written, restored, restoring, pinned };
+  return { name, keys: keys + openKvKeys, written, restored, restoring, pinned };
 }
 
 /** Restores the slices as a node does. Returns the result of `measure` halfway through. */
@@ -115,7 +120,9 @@ function probeCoordination(): number[] {
 if (import.meta.main && Deno.args[0] === "coordination") {
   console.log(JSON.stringify(probeCoordination()));
 } else if (import.meta.main) {
-  using _layout = setThresholds(Deno.args[0] === "packed" ? { "kvEntry.smallStoreKeys": 0 } : {});
+  using _layout = setThresholds(
+    Deno.args[0] === "packed" ? { "kvEntry.smallStoreKeys": 0 } : { "kvEntry.wideTextBytes": 0 },
+  );
   // Warm up: the first run allocates buffers that are never freed, and they would distort the first measurement.
   probe("", dataKinds["wide text"]);
   console.log(JSON.stringify(Object.entries(dataKinds).map(([name, kind]) => probe(name, kind))));

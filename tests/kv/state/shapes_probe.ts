@@ -1,6 +1,7 @@
 /**
  * Fills a compact store with each shape of data, and prints a list of {@link ShapeProbe} as JSON. Requires
- * `--v8-flags=--expose-gc`. With the argument `packed`, the store has the layout of a large one.
+ * `--v8-flags=--expose-gc`. With the argument `packed`, the store has the layout of a large one;
+ * otherwise that of a small one which is too large for wide text.
  *
  * @module
  */
@@ -101,7 +102,9 @@ function thinOut(store: Store): void {
 }
 
 if (import.meta.main) {
-  using _layout = setThresholds(Deno.args[0] === "packed" ? { "kvEntry.smallStoreKeys": 0 } : {});
+  using _layout = setThresholds(
+    Deno.args[0] === "packed" ? { "kvEntry.smallStoreKeys": 0 } : { "kvEntry.wideTextBytes": 0 },
+  );
   // Warm up: the first runs compile code and allocate buffers that are never freed.
   for (const name of ["index entries", "Russian", "long appended text"]) probe(name, shapes[name]);
   console.log(JSON.stringify(Object.entries(shapes).flatMap(([name, shape]) => probe(name, shape))));

@@ -49,6 +49,21 @@ Deno.test("cluster time continues from the time in a restored snapshot", async (
   assertEquals(journal.contexts, [{ index: 10, term: 2, clusterTimeMs: 1_800_000_000_000 }]);
 });
 
+Deno.test("a snapshot is due once the machine has converted its state, at a configuration or in a restore", async () => {
+  let converts = false;
+  const driver = makeDriver(Object.assign(new Journal(), { usesVersion: () => converts }));
+  const dueAfterConfiguration = (index: number): number => {
+    driver.apply([{ kind: "configuration", index, term: 2, clusterTimeMs: 5, configuration }]);
+    return driver.snapshotDue;
+  };
+  assertEquals(dueAfterConfiguration(1), 0);
+  converts = true;
+  assertEquals(dueAfterConfiguration(2), 2);
+  await driver.restore({ last: { index: 9, term: 2 }, configuration }, snapshotBytes({ index: 9, term: 2 }));
+  converts = false;
+  assertEquals([10, 11].map(dueAfterConfiguration), [10, 10]);
+});
+
 Deno.test("a snapshot whose header does not match its metadata is refused before the state machine sees it", async () => {
   const journal = new Journal();
   const last = { index: 9, term: 2 };
