@@ -124,6 +124,6 @@ if (import.meta.main && Deno.args[0] === "coordination") {
     Deno.args[0] === "packed" ? { "kvEntry.smallStoreKeys": 0 } : { "kvEntry.wideTextBytes": 0 },
   );
   // Warm up: the first run allocates buffers that are never freed, and they would distort the first measurement.
-  probe("", dataKinds["wide text"]);
+  for (const name of ["wide text", "long leased keys"] as const) probe(name, dataKinds[name]);
   console.log(JSON.stringify(Object.entries(dataKinds).map(([name, kind]) => probe(name, kind))));
 }
