@@ -8,7 +8,7 @@ import { compactEntriesFrame, entriesFrame } from "./snapshot.ts";
 import type { SnapshotCheck } from "./snapshot_check.ts";
 import { snapshotThresholds as thresholds } from "../limits.ts";
 import { CorruptStateError } from "../state/corruption.ts";
-import { type BorrowedEntry, IdEntry, writeValue } from "../state/entry.ts";
+import { type BorrowedEntry, Entry, IdEntry, writeValue } from "../state/entry.ts";
 import { CborError } from "../../raft/common/encoding/cbor.ts";
 import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
 import { endFrame } from "../../raft/common/encoding/snapshot_frames.ts";
@@ -56,7 +56,7 @@ export class EntryBatch {
 
   /** Whether an entry belongs in this frame. A large value starts a new one, instead of joining many small values. */
   fits(key: string, entry: BorrowedEntry): boolean {
-    return this.isEmpty || this.#estimatedBytes + estimatedBytesOf(key, entry) <= thresholds.frameBytes;
+    return this.isEmpty || this.#estimatedBytes + this.#estimatedBytesOf(key, entry) <= thresholds.frameBytes;
   }
 
   add(key: string, entry: BorrowedEntry, expiresAtMs: number): void {
@@ -68,7 +68,7 @@ export class EntryBatch {
     }
     this.#keys.push(key);
     this.#expiryTimes.push(expiresAtMs);
-    this.#estimatedBytes += estimatedBytesOf(key, entry);
+    this.#estimatedBytes += this.#estimatedBytesOf(key, entry);
   }
 
   /** Checks the values, and empties the batch. Returns its frames, which are valid until the next entry is added. */
@@ -90,10 +90,24 @@ export class EntryBatch {
     if (this.#keyEncoder === null) writer.text(key);
     else this.#keyEncoder.write(writer, key);
     writer.integer(entry.version);
-    if (this.#keyEncoder !== null && entry instanceof IdEntry) writer.integer(entry.bytes);
-    else writeValue(writer, entry);
-    if (entry instanceof IdEntry) this.#check.addId(key, entry);
-    else this.#check.add(key, entry, writer.length);
+    if (!(entry instanceof IdEntry)) {
+      writeValue(writer, entry);
+      this.#check.add(key, entry, writer.length);
+    } else if (this.#keyEncoder === null) {
+      writeValue(writer, entry);
+      // The given entry may have cached its hashes.
+      this.#check.addId(key, new IdEntry(entry.value, entry.version));
+    } else {
+      const { bytes, hash } = this.#keyEncoder.measureEnd(entry.value);
+      writer.integer(bytes);
+      this.#check.addId(key, new Entry(entry.value, entry.version, bytes, hash));
+    }
+  }
+
+  /** Counts whole keys in both formats, so that a frame also takes bounded time and memory to decode. */
+  #estimatedBytesOf(key: string, entry: BorrowedEntry): number {
+    const hasValue = this.#keyEncoder === null || !(entry instanceof IdEntry);
+    return key.length + (hasValue ? entry.bytes : 0) + 10;
   }
 
   /** Puts the head before the entries. */
@@ -110,9 +124,4 @@ export class EntryBatch {
     new DataView(frame.buffer, frame.byteOffset).setUint32(0, frame.length - endFrame.length);
     return frame;
   }
-}
-
-/** Counts whole keys in both formats, so that a frame also takes bounded time and memory to decode. */
-function estimatedBytesOf(key: string, entry: BorrowedEntry): number {
-  return key.length + entry.bytes + 10;
 }

@@ -7,7 +7,8 @@
 import { isUtf8 } from "node:buffer";
 import { maxKeyBytes } from "../limits.ts";
 import type { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
-import { ShapeError } from "../../raft/common/encoding/fields.ts";
+import { crc32OfRange } from "../../raft/common/encoding/checksums.ts";
+import { ShapeError, utf8Bytes } from "../../raft/common/encoding/fields.ts";
 import { decodeLatin1 } from "../../raft/common/encoding/latin1.ts";
 import { writeUtf8 } from "../../raft/common/encoding/utf8.ts";
 import { decodeUtf8 } from "../../raft/common/encoding/utf8_text.ts";
@@ -17,13 +18,22 @@ export class KeyEncoder {
   /** The last key is at the start of this buffer. */
   #key = new Uint8Array(maxKeyBytes);
   #length = 0;
+  #isAscii = true;
   #spare = new Uint8Array(maxKeyBytes);
 
   /** Writes the two items of a key. */
   write(writer: CborWriter, key: string): void {
     const previous = this.#key;
     const next = this.#spare;
-    const length = writeUtf8(key, next);
+    // On Deno, native code is faster only for keys of several hundred characters.
+    let allUnits = 0;
+    for (let at = 0; at < key.length; at++) {
+      const unit = key.charCodeAt(at);
+      allUnits |= unit;
+      next[at] = unit;
+    }
+    this.#isAscii = allUnits < 0x80;
+    const length = this.#isAscii ? key.length : writeUtf8(key, next);
     const maxShared = Math.min(length, this.#length);
     let shared = 0;
     while (shared < maxShared && next[shared] === previous[shared]) shared++;
@@ -32,6 +42,12 @@ export class KeyEncoder {
     this.#key = next;
     this.#length = length;
     this.#spare = previous;
+  }
+
+  /** Returns the size and the CRC-32 of the id with which the last key ends. They come from the key's bytes. */
+  measureEnd(id: string): { readonly bytes: number; readonly hash: number } {
+    const bytes = this.#isAscii ? id.length : utf8Bytes(id);
+    return { bytes, hash: crc32OfRange(this.#key, this.#length - bytes, this.#length) | 0 };
   }
 }
 
