@@ -230,8 +230,8 @@ Deno.test("leases: a golden snapshot of format 4 can be restored", () => {
   assertEquals(opened.query({ kind: "lease", lease }), { kind: "leases", leases: [state] });
   assertEquals(opened.query({ kind: "lock", name: "backup" }), { kind: "lock", token: 5, remainingMs: 5000 });
   assertEquals(opened.history.index, 5);
-  for (const version of ["03", "06"]) {
+  for (const version of ["03", "08"]) {
     const other = Uint8Array.fromHex(golden.replace("6b7604", `6b76${version}`));
-    assertThrows(() => restored(other), ShapeError, "this version of Balsa reads format 4");
+    assertThrows(() => restored(other), ShapeError, "this version of Balsa reads formats 4 to 7");
   }
 });
