@@ -15,7 +15,7 @@ import { pushChunk } from "./push_chunk.ts";
 const clientHello = encodeHello({ ...anonymousHello, clusterName: "balsa" });
 
 /** Maximum number of bytes that the server reads at once. */
-const readBufferBytes = 64 * 1024;
+const readBufferBytes = 256 * 1024;
 
 /** No time slice ends on this clock. That would also pause reading, and a paused server stops at 3/4 of its limits. */
 const stoppedClock = (): ManualClock => new ManualClock();
