@@ -54,7 +54,7 @@ slow.test("10,000 new index entries fit, or 5,000 changed ones, and a refusal sa
   await change(fitted);
 });
 
-Deno.test("a record of 200 bytes counts about 370, and an index entry on a short field about 220", async () => {
+Deno.test("a record of 200 bytes counts about 280, and an index entry on a short field about 80", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
   const bytesOf = async (name: string, options: object): Promise<number> => {
@@ -69,5 +69,5 @@ Deno.test("a record of 200 bytes counts about 370, and an index entry on a short
   const record = await bytesOf("app/plain", {});
   const unique = await bytesOf("app/users", { unique: { mail: ["mail"] } }) - record;
   const indexed = await bytesOf("app/staff", { indexes: { mail: ["mail"] } }) - record;
-  assertEquals([record, unique, indexed], [377, 210, 233]);
+  assertEquals([record, unique, indexed], [281, 77, 77]);
 });

@@ -114,7 +114,9 @@ export class World {
   /** Fills the store to its last byte, if less than `freeBytes`, a power of two, is free. */
   async fill(freeBytes = 2 ** 20): Promise<void> {
     for (let bytes = freeBytes / 2; bytes >= 1; bytes /= 2) {
-      await this.clerk.append("{q}filler", "x".repeat(bytes)).catch(({ code }) => assertEquals(code, "storeFull"));
+      // One key would reach the limit of a value.
+      const key = bytes < 2 ** 19 ? "{q}filler" : "{q}half";
+      await this.clerk.append(key, "x".repeat(bytes)).catch(({ code }) => assertEquals(code, "storeFull"));
     }
     assertEquals((await assertRejects(() => this.queue.add(0), ClerkError)).code, "storeFull");
   }
