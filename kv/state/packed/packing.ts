@@ -15,6 +15,7 @@ import {
   prefixOf,
   prefixSize,
   readKey,
+  readSlot,
   recordHeadBytes,
   recordSize,
   setPrefix,
@@ -184,31 +185,34 @@ export class Layout<Item> {
   /** The size of the prefixes, records and slots; 0 if there is no record. */
   readonly liveBytes: number = 0;
   readonly spareBytes: number = 0;
+  /** The prefixes precede the records. */
+  readonly prefixesEnd: number = prefixHeadBytes;
   readonly hasLoose: boolean;
 
   constructor(entries: readonly Pending<Item>[]) {
     this.#groups = groupsOf(entries);
     this.hasLoose = this.#groups.reduce((sum, { members }) => sum + members.length, 0) < entries.length;
     if (this.#groups.length === 0) return;
-    let liveBytes = prefixHeadBytes + slotBytes * entries.length;
+    let liveBytes = slotBytes * entries.length;
     let spareBytes = 0;
     for (const group of this.#groups) {
       choosePrefix(group);
-      if (group.prefixBytes > 0) liveBytes += prefixHeadBytes + group.prefixBytes;
+      if (group.prefixBytes > 0) this.prefixesEnd += prefixHeadBytes + group.prefixBytes;
       for (const member of group.members) {
         member.size = recordHeadBytes + suffixSizeIn(group, member) + member.itemBytes;
         liveBytes += member.size;
         spareBytes += member.spare;
       }
     }
-    this.liveBytes = liveBytes;
+    this.liveBytes = this.prefixesEnd + liveBytes;
     this.spareBytes = spareBytes;
   }
 
   /** Fills an empty slab. The slots of the loose entries count them from 0. */
   write(entries: readonly Pending<Item>[], codec: ItemCodec<Item>, slab: Slab): void {
     slab.allocate(prefixHeadBytes);
-    for (const group of this.#groups) writeGroup(group, codec, slab);
+    const prefixes = this.#groups.map((group) => writePrefix(group, slab));
+    this.#groups.forEach((group, at) => writeRecords(group, prefixes[at] as number, codec, slab));
     slab.reserve(slotBytes * entries.length);
     let looseCount = 0;
     for (let position = 0; position < entries.length; position++) {
@@ -269,13 +273,19 @@ function suffixSizeIn<Item>(group: Group<Item>, { source, record, key }: Pending
   return prefixSize(source, prefixOf(source, record)) + suffixSize(source, record) - group.prefixBytes;
 }
 
-function writeGroup<Item>(group: Group<Item>, codec: ItemCodec<Item>, slab: Slab): void {
-  const { members, prefixLength, prefixBytes } = group;
+/** Returns its offset. */
+function writePrefix({ firstKey, members, prefixLength, prefixBytes }: Group<unknown>, slab: Slab): number {
   const { bytes } = slab;
   const prefix = prefixBytes === 0 ? emptyPrefix : slab.allocate(prefixHeadBytes + prefixBytes);
   setPrefixSize(bytes, prefix, prefixBytes);
   addUsers(bytes, prefix, members.length);
-  writeCode(group.firstKey, 0, prefixLength, bytes, prefix + prefixHeadBytes);
+  writeCode(firstKey, 0, prefixLength, bytes, prefix + prefixHeadBytes);
+  return prefix;
+}
+
+function writeRecords<Item>(group: Group<Item>, prefix: number, codec: ItemCodec<Item>, slab: Slab): void {
+  const { members, prefixLength, prefixBytes } = group;
+  const { bytes } = slab;
   for (const member of members) member.target = slab.allocate(member.size + member.spare);
   copyUnchanged(members, bytes);
   for (const member of members) {
@@ -323,4 +333,29 @@ function copyWithNewSuffix(source: Uint8Array, { record, size, target }: Pending
   const prefix = prefixOf(source, record);
   const prefixEnd = prefix + prefixHeadBytes + prefixSize(source, prefix);
   copyBytes(source, prefixEnd - (size - oldSize), size - oldSize, bytes, target + recordHeadBytes);
+}
+
+/** Fills an empty slab with the prefixes, slots and live records of `source`, which must not be read again. */
+export function copyLive(source: Uint8Array, prefixesEnd: number, slotCount: number, slab: Slab): void {
+  const { bytes } = slab;
+  // Adjacent records take one call. These bytes of the source are yet to be copied.
+  let start = 0;
+  let end = prefixesEnd;
+  for (let position = 0; position < slotCount; position++) {
+    const slot = readSlot(source, position);
+    if (slot < 0) {
+      writeSlot(bytes, position, slot);
+      continue;
+    }
+    if (slot !== end) {
+      copyBytes(source, start, end - start, bytes, slab.allocate(end - start));
+      start = slot;
+    }
+    const size = recordSize(source, slot);
+    setRecordSize(source, slot, size, 0);
+    writeSlot(bytes, position, slab.usedBytes + slot - start);
+    end = slot + size;
+  }
+  copyBytes(source, start, end - start, bytes, slab.allocate(end - start));
+  slab.reserve(slotBytes * slotCount);
 }

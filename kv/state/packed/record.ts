@@ -96,7 +96,7 @@ export function addUsers(bytes: Uint8Array, prefix: number, added: number): numb
 
 /** The code of the *sought key*, to which records are compared. */
 const sought = new Uint8Array(3 * maxRecordBytes);
-const soughtKey = { size: 0, isAscii: true, hash: 0 };
+const soughtKey = { text: "", size: 0, isAscii: true, hash: 0 };
 
 /** Sets the sought key, and returns its size. A very long one is cut, but stays longer than the key of any record. */
 export function seek(key: string): number {
@@ -109,11 +109,17 @@ export function seek(key: string): number {
     allBits |= unit;
     hash = ((hash << 5) + hash + unit) | 0;
   }
+  soughtKey.text = key;
   soughtKey.isAscii = allBits < 0x80;
   soughtKey.size = soughtKey.isAscii ? length : writeCode(key, 0, length, sought, 0);
   // Small enough for V8 not to allocate the number.
   soughtKey.hash = hash & 0x3fff_ffff;
   return soughtKey.size;
+}
+
+/** Like {@link seek}, but faster if the key is the sought one already. */
+export function seekAgain(key: string): number {
+  return key === soughtKey.text ? soughtKey.size : seek(key);
 }
 
 /** Returns a hash of the sought key. {@link seek} computes it, which saves a second loop over the key. */
@@ -248,12 +254,14 @@ export function writeUint16(bytes: Uint8Array, at: number, number: number): void
 }
 
 export function readInt32(bytes: Uint8Array, at: number): number {
-  return readUint16(bytes, at) | readUint16(bytes, at + 2) << 16;
+  return (bytes[at] ?? 0) | (bytes[at + 1] ?? 0) << 8 | (bytes[at + 2] ?? 0) << 16 | (bytes[at + 3] ?? 0) << 24;
 }
 
 export function writeInt32(bytes: Uint8Array, at: number, number: number): void {
-  writeUint16(bytes, at, number);
-  writeUint16(bytes, at + 2, number >>> 16);
+  bytes[at] = number;
+  bytes[at + 1] = number >>> 8;
+  bytes[at + 2] = number >>> 16;
+  bytes[at + 3] = number >>> 24;
 }
 
 /** Reads a safe integer from eight bytes. */

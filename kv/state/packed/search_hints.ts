@@ -1,9 +1,9 @@
 /**
- * Remembers where keys were last found in their leaves. The records of a leaf are far apart, so each of the steps
- * of a binary search misses the processor's cache. With a right hint, the first step is the last.
+ * Remembers where keys were last found or missed in their leaves. The records of a leaf are far apart, so each of the steps
+ * of a binary search misses the processor's cache. A right hint saves all steps but one or two.
  *
- * Invariant: **a hint only chooses the first step of a search.** A stale one, or that of another key, costs one more
- * step and changes no result. So nothing has to invalidate hints, and all maps of the process share one table.
+ * Invariant: **a hint only chooses the first steps of a search.** A stale one, or that of another key, costs two more
+ * steps and changes no result. So nothing has to invalidate hints, and all maps of the process share one table.
  *
  * @module
  */
@@ -11,24 +11,27 @@
 /** The table has 2^19 hints of two bytes, which covers the popular keys of a large store. */
 const slotBits = 19;
 
-/** Allocated when a key is first found in a packed leaf, so a small store does not pay for it. */
-let positions: Uint16Array | undefined;
+/** A hint holds a position. Its other bits are a *tag* from the key's hash, which rules out most hints of other keys. */
+const positionBits = 10;
+const positionMask = (1 << positionBits) - 1;
 
-/** Returns the place of the hint for a key with this hash. */
-export function hintSlotOf(hash: number): number {
-  // Fibonacci hashing (Knuth, volume 3, section 6.4).
-  return Math.imul(hash, 0x9e3779b1) >>> (32 - slotBits);
+/** Allocated by the first search of a packed leaf, so a small store does not pay for it. */
+let hints: Uint16Array | undefined;
+
+// Fibonacci hashing (Knuth, volume 3, section 6.4).
+const slotOf = (hash: number): number => Math.imul(hash, 0x9e3779b1) >>> (32 - slotBits);
+
+/** Never 0, which an unused hint has. */
+const tagOf = (hash: number): number => hash & 0x1f | 0x20;
+
+/** Returns the position that was remembered for a key with this hash, or -1. It may be beyond the leaf's end. */
+export function hintOf(hash: number): number {
+  const hint = hints?.[slotOf(hash)] ?? 0;
+  return hint >>> positionBits === tagOf(hash) ? hint & positionMask : -1;
 }
 
-/** Returns the position at which to begin a search among `size` entries: the hint if it is valid, or the middle. */
-export function firstProbe(slot: number, size: number): number {
-  // The table holds the position plus 1, and 0 for none.
-  const position = (positions?.[slot] ?? 0) - 1;
-  return position >= 0 && position < size ? position : size >>> 1;
-}
-
-/** Records where a key was found. */
-export function remember(slot: number, position: number): void {
-  positions ??= new Uint16Array(2 ** slotBits);
-  positions[slot] = position + 1;
+/** Records where a key is, or would be. */
+export function remember(hash: number, position: number): void {
+  hints ??= new Uint16Array(2 ** slotBits);
+  hints[slotOf(hash)] = tagOf(hash) << positionBits | position & positionMask;
 }

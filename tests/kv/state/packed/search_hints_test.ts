@@ -1,11 +1,11 @@
 import { assertEquals } from "@std/assert";
 import { packedMap } from "../../../../kv/state/packed/packed_map.ts";
 import { seek, soughtHash } from "../../../../kv/state/packed/record.ts";
-import { firstProbe, hintSlotOf, remember } from "../../../../kv/state/packed/search_hints.ts";
+import { hintOf, remember } from "../../../../kv/state/packed/search_hints.ts";
 
-function slotOf(key: string): number {
+function hashOf(key: string): number {
   seek(key);
-  return hintSlotOf(soughtHash());
+  return soughtHash();
 }
 
 function mapOf(keys: string[]) {
@@ -20,9 +20,11 @@ function mapOf(keys: string[]) {
 
 const keys = Array.from({ length: 128 }, (_, at) => `hinted/${String(2 * at).padStart(3, "0")}`);
 
-Deno.test("search hints: a search begins where its key was last found", () => {
-  mapOf(keys).get(keys[5]);
-  assertEquals([128, 5].map((size) => firstProbe(slotOf(keys[5]), size)), [5, 2]);
+Deno.test("search hints: a search begins where its key was last found or missed", () => {
+  const map = mapOf(keys);
+  map.get(keys[5]);
+  map.get("hinted/013");
+  assertEquals([keys[5], "hinted/013", "never sought"].map((key) => hintOf(hashOf(key))), [5, 7, -1]);
 });
 
 Deno.test("search hints: similar keys keep their own hints, also after a long common prefix", () => {
@@ -30,7 +32,7 @@ Deno.test("search hints: similar keys keep their own hints, also after a long co
     const similar = keys.map((key) => prefix + key);
     const map = mapOf(similar);
     for (const key of similar) map.get(key);
-    assertEquals(similar.map((key) => firstProbe(slotOf(key), 128)), [...similar.keys()]);
+    assertEquals(similar.map((key) => hintOf(hashOf(key))), [...similar.keys()]);
   }
 });
 
@@ -39,9 +41,9 @@ Deno.test("search hints: no hint changes the result of a search", () => {
   const sought = ["", "hinted/", "hinted/001", "hinted/0100", "hinted/253", "z", keys[0], keys[64], keys[127]];
   for (let position = 0; position < 256; position++) {
     for (const key of sought) {
-      remember(slotOf(key), position);
+      remember(hashOf(key), position);
       assertEquals(map.get(key) ?? -1, keys.indexOf(key));
-      remember(slotOf(key), position);
+      remember(hashOf(key), position);
       assertEquals(map.range(key).next().value?.[0], keys.find((other) => other >= key));
     }
   }
