@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { emptyHash, hashUnit, type Value } from "../values.ts";
+import { continueHash, emptyHash, hashUnit, type Value } from "../values.ts";
 import { type BorrowedEntry, IdEntry } from "./entry.ts";
 import { stemLengthOf } from "./packed/stems.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
@@ -27,19 +27,20 @@ export class MeasuredKey {
   readonly stemBytes: number;
 
   constructor(text: string) {
-    let hash = emptyHash;
+    const stem = stemOf(text);
+    let hash = stem.hash;
     let allUnits = 0;
     // Every write reads its key, so one loop serves the hash and the size.
-    for (let at = 0; at < text.length; at++) {
+    for (let at = stem.text.length; at < text.length; at++) {
       const unit = text.charCodeAt(at);
       allUnits |= unit;
       hash = hashUnit(hash, unit);
     }
     this.text = text;
-    this.bytes = allUnits < 0x80 ? text.length : utf8Bytes(text);
+    this.bytes = allUnits < 0x80 ? stem.bytes + text.length - stem.text.length : utf8Bytes(text);
     this.hash = hash;
-    this.stem = stemOf(text);
-    this.stemBytes = this.bytes === text.length ? this.stem.length : utf8Bytes(this.stem);
+    this.stem = stem.text;
+    this.stemBytes = stem.bytes;
   }
 
   /** Returns the charge of the key with a value of this size, without the stem. */
@@ -54,15 +55,23 @@ export class MeasuredKey {
   }
 }
 
-/** A run of entries gets the same string, which a `Map` need not hash again. */
-let lastStem = "";
+interface Stem {
+  readonly text: string;
+  readonly bytes: number;
+  readonly hash: number;
+}
 
-/** Returns a key's stem, or "". */
-export function stemOf(key: string): string {
+const noStem: Stem = { text: "", bytes: 0, hash: emptyHash };
+
+/** A run of entries measures its stem once, and gets the same string, which a `Map` need not hash again. */
+let lastStem = noStem;
+
+/** Returns a key's stem. Its text is "" if there is none. */
+export function stemOf(key: string): Stem {
   const length = stemLengthOf(key);
-  if (length === 0) return "";
-  const stem = key.slice(0, length);
-  if (stem !== lastStem) lastStem = stem;
+  if (length === 0) return noStem;
+  const text = key.slice(0, length);
+  if (text !== lastStem.text) lastStem = { text, bytes: utf8Bytes(text), hash: continueHash(emptyHash, text) };
   return lastStem;
 }
 

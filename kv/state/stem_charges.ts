@@ -53,8 +53,8 @@ export class StemCharges {
   /** Returns what {@link bytes} would gain if these keys, which exist, were deleted, and those were set. */
   addedBy(removedKeys: Iterable<string>, addedKeys: Iterable<string>): number {
     const changes = new Map<string, number>();
-    for (const key of removedKeys) addTo(changes, stemOf(key), -1);
-    for (const key of addedKeys) addTo(changes, stemOf(key), 1);
+    for (const key of removedKeys) addTo(changes, stemOf(key).text, -1);
+    for (const key of addedKeys) addTo(changes, stemOf(key).text, 1);
     let bytes = 0;
     for (const [stem, added] of changes) {
       const count = this.#cachedCounts.get(stem) ?? this.#count(stem);

@@ -9,6 +9,7 @@ import type { Collection, Index } from "../collections/mod.ts";
 import { labelOf, refused, refusedAsTaken } from "../collections/refusals.ts";
 import { isRoundingCollision } from "./long_integers.ts";
 import { parseRecord } from "./parse.ts";
+import { sortedByKey } from "./sort.ts";
 import type { ExpiryTable } from "../expiries.ts";
 import type { LeaseTable } from "../leases.ts";
 import type { OperationFailure, Store } from "../store.ts";
@@ -144,10 +145,8 @@ export class EntryChanges {
     let first: Taken | null = null;
     for (const prefix of [...this.#runs.keys()].sort()) {
       const { index, records, additions } = this.#runs.get(prefix) as Run;
-      // Entries with equal keys keep their order.
-      additions.sort((left, right) => left.key < right.key ? -1 : Number(left.key !== right.key));
       let previous: Addition | undefined;
-      for (const addition of additions) {
+      for (const addition of sortedByKey(additions)) {
         const isRepeated = addition.isUnique && addition.key === previous?.key;
         const holder = isRepeated ? previous?.id : this.#add(addition, index, records, nowMs);
         previous = addition;

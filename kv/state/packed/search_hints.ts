@@ -24,14 +24,27 @@ const slotOf = (hash: number): number => Math.imul(hash, 0x9e3779b1) >>> (32 - s
 /** Never 0, which an unused hint has. */
 const tagOf = (hash: number): number => hash & 0x1f | 0x20;
 
-/** Returns the position that was remembered for a key with this hash, or -1. It may be beyond the leaf's end. */
-export function hintOf(hash: number): number {
+/** Identifies the leaf of the last search, if that missed. The next key of a sorted run often belongs just there. */
+let missedLeaf: object | null = null;
+let missedAt = 0;
+
+/** Returns where to begin the search for a key with this hash, or -1. It may be beyond the leaf's end. */
+export function hintOf(hash: number, leaf: object): number {
+  if (leaf === missedLeaf) return missedAt;
   const hint = hints?.[slotOf(hash)] ?? 0;
   return hint >>> positionBits === tagOf(hash) ? hint & positionMask : -1;
 }
 
-/** Records where a key is, or would be. */
+/** Records where a key is. */
 export function remember(hash: number, position: number): void {
   hints ??= new Uint16Array(2 ** slotBits);
   hints[slotOf(hash)] = tagOf(hash) << positionBits | position & positionMask;
+  missedLeaf = null;
+}
+
+/** Records where a key would be. */
+export function rememberMiss(hash: number, position: number, leaf: object): void {
+  if (leaf !== missedLeaf) remember(hash, position);
+  missedLeaf = leaf;
+  missedAt = position;
 }

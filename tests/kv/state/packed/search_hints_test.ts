@@ -24,7 +24,7 @@ Deno.test("search hints: a search begins where its key was last found or missed"
   const map = mapOf(keys);
   map.get(keys[5]);
   map.get("hinted/013");
-  assertEquals([keys[5], "hinted/013", "never sought"].map((key) => hintOf(hashOf(key))), [5, 7, -1]);
+  assertEquals([keys[5], "hinted/013", "never sought"].map((key) => hintOf(hashOf(key), {})), [5, 7, -1]);
 });
 
 Deno.test("search hints: similar keys keep their own hints, also after a long common prefix", () => {
@@ -32,7 +32,7 @@ Deno.test("search hints: similar keys keep their own hints, also after a long co
     const similar = keys.map((key) => prefix + key);
     const map = mapOf(similar);
     for (const key of similar) map.get(key);
-    assertEquals(similar.map((key) => hintOf(hashOf(key))), [...similar.keys()]);
+    assertEquals(similar.map((key) => hintOf(hashOf(key), {})), [...similar.keys()]);
   }
 });
 
