@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { type BorrowedEntry, valueForReply, valueOf } from "../state/entry.ts";
+import { type BorrowedEntry, isLongText, valueForReply, valueOf, withLongText } from "../state/entry.ts";
 import type { ReadableKeys } from "../state/live_keys.ts";
-import { endOfPrefix, type Value } from "../values.ts";
+import { endOfPrefix } from "../values.ts";
 import type { RangeAnswer, RangeEntry } from "./answers.ts";
 import { hasExpiredKeys } from "./lifetime.ts";
 import { cursor, from, type KvState, to } from "./operation.ts";
@@ -91,12 +91,22 @@ function lesserBound(bound: string, other: string | undefined): string {
 /** Bytes that an entry adds to a page in addition to its key and value. */
 export const entryOverheadBytes = 16;
 
+function ownEntryOf(key: string, entry: BorrowedEntry): RangeEntry {
+  return { key, version: entry.version, value: valueOf(entry) };
+}
+
+/** Returns an entry of a page that is encoded and then dropped. */
+export function replyEntryOf(key: string, entry: BorrowedEntry): RangeEntry {
+  const { version } = entry;
+  return isLongText(entry) ? withLongText({ key, version }, entry) : { key, version, value: valueForReply(entry) };
+}
+
 /** Returns a page of at most `maxBytes`, but with at least one entry unless the range is empty. */
 export function readPage(
   store: OrderedKeys,
   selection: PageSelection,
   maxBytes: number,
-  readValue: (entry: BorrowedEntry) => Value = valueOf,
+  readEntry = ownEntryOf,
 ): StorePage {
   const { limit, keysOnly, reverse, cursor } = selection;
   let [from, until] = boundsOf(selection);
@@ -108,7 +118,7 @@ export function readPage(
   for (const [key, entry] of reverse ? store.entries.rangeBack(from, until) : store.entries.range(from, until)) {
     bytes += utf8Bytes(key) + (keysOnly ? 0 : entry.bytes) + entryOverheadBytes;
     if (isFull(entries, limit, bytes > maxBytes)) return { entries, cursor: entries.at(-1)?.key ?? null };
-    entries.push({ key, version: entry.version, value: keysOnly ? "" : readValue(entry) });
+    entries.push(keysOnly ? { key, version: entry.version, value: "" } : readEntry(key, entry));
   }
   return { entries, cursor: null };
 }
@@ -140,8 +150,8 @@ export function readList(store: OrderedKeys, selection: ListSelection, maxBytes:
     const hasValue = !keysOnly && folder === null;
     bytes += utf8Bytes(folder ?? key) + (hasValue ? entry.bytes : 0) + entryOverheadBytes;
     if (isFull(entries, limit, bytes > maxBytes)) return { entries, cursor: entries.at(-1)?.key ?? null };
-    if (folder === null) entries.push({ key, version: entry.version, value: keysOnly ? "" : valueForReply(entry) });
-    else entries.push({ key: folder, version: 0, value: "" });
+    if (hasValue) entries.push(replyEntryOf(key, entry));
+    else entries.push({ key: folder ?? key, version: folder === null ? entry.version : 0, value: "" });
     from = after(key);
   }
   return { entries, cursor: null };

@@ -117,7 +117,7 @@ function pageFrom(states: readonly ReadableState[], query: PageQuery): SpanningA
   if (query.kind !== "rangeWithTtls") return page;
   const entries = page.entries.map((entry, at) => {
     const state = merged.origins[at] as ReadableState;
-    return { ...entry, ttlMs: exportedTtlMs(state, entry.key, state.ttlNowMs) };
+    return Object.assign(entry, { ttlMs: exportedTtlMs(state, entry.key, state.ttlNowMs) });
   });
   return { ...page, kind: "rangeWithTtls", entries };
 }
