@@ -71,7 +71,8 @@ slow.test("backpressure: the bytes of requests in flight are limited too", async
   for (let call = 0; call < 100; call++) client.call("x".repeat(100_000), () => {});
   await until(() => received >= 10);
   for (let call = 0; call < 20; call++) await server.expectHonestService();
-  assertLessOrEqual(received, 11);
+  // The tenth request reaches the limit, and the server finishes the read that completed it.
+  assertLessOrEqual(received, 10 + Math.floor(readBufferBytes / 100_000));
   while (received < 100) {
     for (const answer of waiting.splice(0)) answer();
     await until(() => waiting.length > 0);
