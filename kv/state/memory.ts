@@ -10,6 +10,7 @@
  * 2. **Real memory exceeds the charge by at most an eighth,** plus the objects of a small store (`new_entry.ts`): 24 MiB,
  *    or 768 KiB in a shard. That eighth holds the dead and free bytes of slabs (`packed/packed_map.ts`), and the free
  *    capacity of appended values. Beyond a small store, about a tenth of the charge is on the heap.
+ *    `table_charges.ts` names two exceptions.
  * 3. **A charge is at least the encoded size.** So the quota also bounds the size of the snapshot. The size of the
  *    snapshot in turn bounds the size of the log.
  * 4. **Everything that grows with the number of keys is charged**, and the quota is checked before it grows. Any new

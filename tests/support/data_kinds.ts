@@ -24,33 +24,38 @@ function keyOf(serial: number): string {
   return (Math.imul(serial, 0x9e3779b1) >>> 0).toString(36);
 }
 
-function put(value: string | Uint8Array, prefix = ""): DataKind {
-  return (serial) => ({ kind: "put", key: prefix + keyOf(serial), value });
+/** A long `filler` follows the serial, because leaves store a shared prefix only once. */
+function keyWith(filler: string, serial: number): string {
+  return filler.length > 100 ? keyOf(serial) + filler : filler + keyOf(serial);
+}
+
+function put(value: string | Uint8Array, filler = ""): DataKind {
+  return (serial) => ({ kind: "put", key: keyWith(filler, serial), value });
 }
 
 function append(value: string | Uint8Array, appendsPerKey: number): DataKind {
   return (serial) => ({ kind: "append", key: keyOf(Math.floor(serial / appendsPerKey)), value });
 }
 
-function leased(prefix: string): DataKind {
+function leased(filler: string): DataKind {
   return (serial, leases) => ({
     kind: "putWithLease",
-    key: prefix + keyOf(serial),
+    key: keyWith(filler, serial),
     value: "up",
     lease: leases[serial % leaseCount] ?? 0,
   });
 }
 
-function expiring(prefix: string): DataKind {
-  return (serial) => ({ kind: "putWithTtl", key: prefix + keyOf(serial), value: "up", ttlMs: 2 ** 32 + serial });
+function expiring(filler: string): DataKind {
+  return (serial) => ({ kind: "putWithTtl", key: keyWith(filler, serial), value: "up", ttlMs: 2 ** 32 + serial });
 }
 
-function openKv(bytes: number, expiresAtMs: number, prefix = ""): DataKind {
+function openKv(bytes: number, expiresAtMs: number, filler = ""): DataKind {
   const entry = { data: new Uint8Array(bytes), encoding: "bytes", expiresAtMs } as const;
   return (serial) => ({
     kind: "connectWrite",
     checks: [],
-    mutations: [setMutationOf({ ...entry, key: `\x02${prefix}${keyOf(serial)}\0` })],
+    mutations: [setMutationOf({ ...entry, key: `\x02${keyWith(filler, serial)}\0` })],
   });
 }
 
