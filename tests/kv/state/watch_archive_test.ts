@@ -113,3 +113,10 @@ Deno.test("watch archive: a busy index becomes one gap up to its end, and its ne
   assertEquals([read(prefix("u@i/a/"), 1), read(prefix("u@i/c/"), 1)], [["u@i/a/sx#@1"], ["u@i/c/sx#@1"]]);
   assertEquals(read(key("u@i/b/s1998#"), 1), "compacted");
 });
+
+Deno.test("watch archive: the gap of an index also covers its keys that begin with U+FFFF", () => {
+  const { write, read } = historyWith({ maxEvents: 1, maxArchiveBytes: 256 * 1024 });
+  write(["u@i/b/\uffffx"]);
+  for (let at = 1_000; at < 2_000; at++) write([`u@i/b/s${at}#`]);
+  assertEquals(read(key("u@i/b/\uffffx"), 1), "compacted");
+});

@@ -80,6 +80,13 @@ Deno.test("message codec: each long command is decoded into its own buffer, and 
   assert(decoded?.type === "AppendEntries" && decoded.entries[0]?.kind === "command");
   assertEquals(decoded.entries[0].data.buffer.byteLength, 100_000);
   assertEquals(joined(encodeMessageChunks(decoded)), encodeMessageFrame(message));
+  // The checksum of its arrival is passed on, so a bit that flips in memory is not sealed by a new one.
+  decoded.entries[0].data[50_000] ^= 1;
+  assertThrows(
+    () => decodeMessage(joined(encodeMessageChunks(decoded)).subarray(frameHeaderBytes)),
+    CborError,
+    "wrong checksum",
+  );
   for (let at = 0; at < item.length; at += at < 99_000 ? 499 : 7) {
     assertThrows(() => decodeMessage(item.with(at, (item[at] ?? 0) ^ 1)), CborError);
   }

@@ -18,3 +18,10 @@ Deno.test("OrderedMap: setAll equals single sets, over several levels, and leave
     for (const key of keys.filter(() => random.chance(0.3))) assertEquals(map.delete(key), model.delete(key));
   }
 });
+
+Deno.test("OrderedMap: setAll outdates the search of the last get", () => {
+  const map = new OrderedMap<number>();
+  assertEquals(map.get("b"), undefined);
+  map.setAll(["a", "b"], [1, 2]);
+  assertEquals(map.get("b"), 2);
+});
