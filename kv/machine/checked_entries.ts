@@ -5,6 +5,7 @@
  * @module
  */
 import type { BorrowedEntry } from "../state/entry.ts";
+import type { MeasuredKey } from "../state/key_charges.ts";
 import { StoreHash } from "../state/store_hash.ts";
 import { continueHash, emptyHash } from "../values.ts";
 import { ShapeError } from "../../raft/common/encoding/fields.ts";
@@ -23,8 +24,8 @@ export class CheckedEntries {
   }
 
   /** Adds the entries of a frame. `expiryTimes` is null if none has a TTL. */
-  add(keys: readonly string[], entries: readonly BorrowedEntry[], expiryTimes: readonly number[] | null): void {
-    const keyHashes = Int32Array.from(keys, hashOf);
+  add(keys: readonly MeasuredKey[], entries: readonly BorrowedEntry[], expiryTimes: readonly number[] | null): void {
+    const keyHashes = new Int32Array(keys.map(({ hash }) => hash));
     entries.forEach((entry, at) => this.#hash.add(keyHashes[at] ?? 0, entry, 1));
     this.#attachable.push(expiryTimes === null ? keyHashes : keyHashes.filter((_, at) => expiryTimes[at] === 0));
   }
@@ -34,7 +35,7 @@ export class CheckedEntries {
    * The hash of the store does not cover the keys that leases name.
    */
   attach(key: string): void {
-    const keyHash = hashOf(key);
+    const keyHash = continueHash(emptyHash, key);
     for (; this.#frame < this.#attachable.length; this.#frame++) {
       this.#position = 1 + (this.#attachable[this.#frame]?.indexOf(keyHash, this.#position) ?? -1);
       if (this.#position > 0) return;
@@ -46,8 +47,4 @@ export class CheckedEntries {
   hash(): string {
     return this.#hash.toString();
   }
-}
-
-function hashOf(key: string): number {
-  return continueHash(emptyHash, key);
 }

@@ -6,6 +6,7 @@
  */
 import { isUtf8 } from "node:buffer";
 import { maxKeyBytes } from "../limits.ts";
+import { emptyHash, hashUnit } from "../values.ts";
 import type { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
 import { crc32OfRange } from "../../raft/common/encoding/checksums.ts";
 import { ShapeError, utf8Bytes } from "../../raft/common/encoding/fields.ts";
@@ -58,7 +59,14 @@ export class KeyDecoder {
   #length = 0;
   /** How many bytes at the start of the last key are ASCII. */
   #asciiLength = 0;
+  /** By their number, the hash of the first bytes of the last key. */
+  readonly #hashes = new Int32Array(maxKeyBytes + 1).fill(emptyHash, 0, 1);
   #text = "";
+
+  /** The `continueHash` of the last key, if that is ASCII. */
+  get asciiHash(): number | undefined {
+    return this.#asciiLength === this.#length ? this.#hashes[this.#length] : undefined;
+  }
 
   /** Returns the key that has `shared` bytes of the last one, followed by a range of `source`. */
   next(shared: number, source: Uint8Array, start: number, end: number): string {
@@ -69,10 +77,14 @@ export class KeyDecoder {
       throw new ShapeError(`a key does not share exactly ${shared} bytes with the one before it`);
     }
     if (length > maxKeyBytes) throw new ShapeError(`a key has ${length} bytes; the maximum is ${maxKeyBytes}`);
+    const hashes = this.#hashes;
+    let hash = hashes[shared] ?? 0;
     let asciiLength = Math.min(this.#asciiLength, shared);
     for (let at = shared; at < length; at++) {
       const byte = source[start + at - shared] ?? 0;
       key[at] = byte;
+      hash = hashUnit(hash, byte);
+      hashes[at + 1] = hash;
       if (byte < 0x80 && asciiLength === at) asciiLength++;
     }
     this.#length = length;
@@ -86,6 +98,11 @@ export class KeyDecoder {
     if (length === 0 || length > this.#length) throw new ShapeError(`a key does not end with an id of ${length} bytes`);
     if (this.#asciiLength === this.#length) return this.#text.slice(-length);
     return this.#decode(this.#length - length, "the id of an index entry");
+  }
+
+  /** Returns the CRC-32 of the same bytes, as a signed integer. */
+  hashOfEnd(length: number): number {
+    return crc32OfRange(this.#key, this.#length - length, this.#length) | 0;
   }
 
   #decode(start: number, name: string): string {

@@ -26,12 +26,13 @@ export class MeasuredKey {
   readonly stem: string;
   readonly stemBytes: number;
 
-  constructor(text: string) {
+  /** A caller that has the hash of an ASCII key may pass it. */
+  constructor(text: string, asciiHash?: number) {
     const stem = stemOf(text);
-    let hash = stem.hash;
+    let hash = asciiHash ?? stem.hash;
     let allUnits = 0;
     // Every write reads its key, so one loop serves the hash and the size.
-    for (let at = stem.text.length; at < text.length; at++) {
+    for (let at = asciiHash === undefined ? stem.text.length : text.length; at < text.length; at++) {
       const unit = text.charCodeAt(at);
       allUnits |= unit;
       hash = hashUnit(hash, unit);
