@@ -79,14 +79,16 @@ export class KeyDecoder {
     if (length > maxKeyBytes) throw new ShapeError(`a key has ${length} bytes; the maximum is ${maxKeyBytes}`);
     const hashes = this.#hashes;
     let hash = hashes[shared] ?? 0;
-    let asciiLength = Math.min(this.#asciiLength, shared);
-    for (let at = shared; at < length; at++) {
-      const byte = source[start + at - shared] ?? 0;
-      key[at] = byte;
+    let allBits = 0;
+    for (let from = start, at = shared; from < end; from++) {
+      const byte = source[from] ?? 0;
+      key[at++] = byte;
+      allBits |= byte;
       hash = hashUnit(hash, byte);
-      hashes[at + 1] = hash;
-      if (byte < 0x80 && asciiLength === at) asciiLength++;
+      hashes[at] = hash;
     }
+    let asciiLength = this.#asciiLength;
+    if (asciiLength >= shared) asciiLength = allBits < 0x80 ? length : key.findIndex((byte) => byte >= 0x80);
     this.#length = length;
     this.#asciiLength = asciiLength;
     this.#text = asciiLength === length ? decodeLatin1(key, 0, length) : this.#decode(0, "a key");
