@@ -43,7 +43,7 @@ interface StreamOptions {
   view(): SnapshotView;
   /** Returns whether somebody waits for the snapshot. */
   isAwaited(): boolean;
-  readonly isAtClose: boolean;
+  readonly isAtClose: () => boolean;
   readonly stopped: AbortSignal;
 }
 

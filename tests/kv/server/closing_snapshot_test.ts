@@ -42,3 +42,27 @@ Deno.test("graceful close: a snapshot that takes too long is abandoned", async (
   assert(logBytes > thresholdBytes);
   assert(tookMs < 3_000, `${tookMs} ms`);
 });
+
+Deno.test("close: its snapshot is not synced in steps, which would use up its time", async () => {
+  using _ = setThresholds({
+    "snapshot.defaultLogBytes": thresholdBytes,
+    "snapshot.minReplayFactor": 100_000,
+    "steppedSync.stepBytes": 1024,
+  });
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new KvCluster(simulation);
+    await cluster.startAll();
+    const clerk = cluster.client();
+    for (let at = 0; at < 30; at++) await clerk.put(`key/${at}`, "x".repeat(100_000));
+    for (let at = 0; at < 150; at++) await clerk.put("key", "x".repeat(1_000));
+    await simulation.sleep(1_000);
+    const id = cluster.ids.find((one) => one !== cluster.leader())!;
+    const { disk } = simulation.process(id);
+    disk.profile = { ...disk.profile, sync: { minMs: 100, maxMs: 100 } };
+    const server = cluster.server(id);
+    assert(server.status().logBytes > thresholdBytes);
+    await server.close();
+    assertEquals(server.status().logBytes < 1_000, true);
+  });
+});
