@@ -39,7 +39,7 @@ const usageErrors: readonly (readonly [words: readonly string[], ...messages: st
   [[...nodeWords, "--listen=0.0.0.0:1", "--insecure"], "needs --id, --peers or --join"],
   [[...nodeWords, "--join=a:1"], "Cannot run node without --id and --listen."],
   [["shards", "node"], "without --group, --controllers, --id, --listen, --data, and --peers or --join"],
-  [[...nodeWords, "--check", "--quota", "4GiB"], "set --quota to a whole number"],
+  [[...nodeWords, "--check", "--quota", "65GiB"], "set --quota to a whole number"],
   [[...nodeWords, "--non-voter"], "then run: balsa member add NAME HOST:PORT --non-voter"],
   [["node", "--lisen", "a:1"], 'Unknown option "--lisen"'],
   [

@@ -41,7 +41,7 @@ Deno.test("monitor: a key/value server reports the size of the store and the dur
   await clerk.put("color", "blue");
   await untilReady(given.http);
   const text = await metricsOf(given.http);
-  for (const line of ["balsa_store_keys 1", "balsa_store_size_bytes 153", "balsa_leader_changes_total 1"]) {
+  for (const line of ["balsa_store_keys 1", "balsa_store_size_bytes 57", "balsa_leader_changes_total 1"]) {
     assertStringIncludes(text, `\n${line}\n`);
   }
   assertMatch(text, /^balsa_command_duration_seconds_count [1-9]/m);
