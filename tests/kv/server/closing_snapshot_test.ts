@@ -43,7 +43,7 @@ Deno.test("graceful close: a snapshot that takes too long is abandoned", async (
   assert(tookMs < 3_000, `${tookMs} ms`);
 });
 
-Deno.test("close: its snapshot is not synced in steps, which would use up its time", async () => {
+Deno.test("graceful close: a snapshot is no longer synced in steps once the node stops", async () => {
   using _ = setThresholds({
     "snapshot.defaultLogBytes": thresholdBytes,
     "snapshot.minReplayFactor": 100_000,
@@ -62,7 +62,7 @@ Deno.test("close: its snapshot is not synced in steps, which would use up its ti
     disk.profile = { ...disk.profile, sync: { minMs: 100, maxMs: 100 } };
     const server = cluster.server(id);
     assert(server.status().logBytes > thresholdBytes);
-    await server.close();
+    await server.close({ graceMs: 5_000, waitFor: simulation.sleep(200) });
     assertEquals(server.status().logBytes < 1_000, true);
   });
 });
