@@ -2,6 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { measureAll } from "../../../kv/state/encoded_value.ts";
 import { EncodedEntry } from "../../../kv/state/entry.ts";
+import { MeasuredKey } from "../../../kv/state/key_charges.ts";
 import { Store } from "../../../kv/state/store.ts";
 import { Utf8Text } from "../../../raft/common/encoding/utf8_text.ts";
 import { setThresholds } from "../../support/thresholds.ts";
@@ -22,7 +23,7 @@ Deno.test("own bytes: a loaded value of any size survives the reuse of its frame
     const entries = [false, true].map((isBinary) => new EncodedEntry(frame, 0, length, isBinary, 1));
     measureAll(entries, frame);
     const store = new Store();
-    store.load(["a", "b"], entries);
+    store.load([new MeasuredKey("a"), new MeasuredKey("b")], entries);
     frame.fill(0);
     assertEquals(["a", "b"].map((key) => [...new Set<unknown>(store.read(key).value)]), [["a"], [0x61]]);
   }
