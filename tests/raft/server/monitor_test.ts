@@ -36,7 +36,7 @@ async function metricsOf(http: string): Promise<string> {
 Deno.test("monitor: a key/value server reports the size of the store and the duration of commands", async () => {
   const events: NodeEvent[] = [];
   const given = options(events);
-  await using server = await KvServer.start(given);
+  await using server = await KvServer.start({ ...given, quotaBytes: 2 ** 24 });
   await using clerk = server.clerk();
   await clerk.put("color", "blue");
   await untilReady(given.http);
@@ -49,6 +49,7 @@ Deno.test("monitor: a key/value server reports the size of the store and the dur
     "info httpListening",
     "warn founded",
     "info leaderChanged",
+    "info quotaChanged",
   ]);
 });
 
