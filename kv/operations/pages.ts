@@ -91,6 +91,28 @@ function lesserBound(bound: string, other: string | undefined): string {
 /** Bytes that an entry adds to a page in addition to its key and value. */
 export const entryOverheadBytes = 16;
 
+/** The bytes that a page has left. Most pages are far from their limit, so keys are measured only near it. */
+export class PageSpace {
+  #freeBytes: number;
+  /** These keys were counted with the most that they can take. */
+  readonly #unmeasured: string[] = [];
+
+  constructor(maxBytes: number) {
+    this.#freeBytes = maxBytes;
+  }
+
+  get isExceeded(): boolean {
+    return this.#freeBytes < 0;
+  }
+
+  add(key: string, valueBytes: number): void {
+    this.#freeBytes -= 3 * key.length + valueBytes + entryOverheadBytes;
+    this.#unmeasured.push(key);
+    if (!this.isExceeded) return;
+    for (const one of this.#unmeasured.splice(0)) this.#freeBytes += 3 * one.length - utf8Bytes(one);
+  }
+}
+
 function ownEntryOf(key: string, entry: BorrowedEntry): RangeEntry {
   return { key, version: entry.version, value: valueOf(entry) };
 }
@@ -114,10 +136,10 @@ export function readPage(
   // The smallest string greater than a key is the key followed by NUL.
   if (cursor !== null && !reverse && cursor >= from) from = `${cursor}\0`;
   const entries: RangeEntry[] = [];
-  let bytes = 0;
+  const space = new PageSpace(maxBytes);
   for (const [key, entry] of reverse ? store.entries.rangeBack(from, until) : store.entries.range(from, until)) {
-    bytes += utf8Bytes(key) + (keysOnly ? 0 : entry.bytes) + entryOverheadBytes;
-    if (isFull(entries, limit, bytes > maxBytes)) return { entries, cursor: entries.at(-1)?.key ?? null };
+    space.add(key, keysOnly ? 0 : entry.bytes);
+    if (isFull(entries, limit, space.isExceeded)) return { entries, cursor: entries.at(-1)?.key ?? null };
     entries.push(keysOnly ? { key, version: entry.version, value: "" } : readEntry(key, entry));
   }
   return { entries, cursor: null };

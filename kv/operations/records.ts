@@ -16,9 +16,9 @@ import type { KvAnswer, RangeEntry } from "./answers.ts";
 import { recordsKey } from "./collections.ts";
 import { keysAt } from "./lifetime.ts";
 import { cursor, from, type KvState, to } from "./operation.ts";
-import { entryOverheadBytes, type PageSelection } from "./pages.ts";
+import { type PageSelection, PageSpace } from "./pages.ts";
 import type { ReadableState } from "./query.ts";
-import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../raft/common/encoding/fields.ts";
+import type { IntegerLimits, TextLimits } from "../../raft/common/encoding/fields.ts";
 import type { Fields } from "../../raft/common/encoding/shape.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 import { countWork } from "../../raft/common/hooks/work.ts";
@@ -126,16 +126,16 @@ export function readRecords(state: ReadableState, it: RecordsQuery, maxBytes: nu
     ? childrenOf(live, records, from, until, it.reverse)
     : keys[it.reverse ? "rangeBack" : "range"](from, until);
   const entries: RangeEntry[] = [];
-  let bytes = 0;
+  const space = new PageSpace(maxBytes);
   let skipped = 0;
   let last: string | null = null;
   let hasMore = false;
   for (const [foundKey, entry] of found) {
     const key = index === undefined || entry === null ? foundKey : joined(records, valueOf(entry) as string);
     const record = index === undefined ? entry : live.entry(key);
-    if (record) bytes += utf8Bytes(key) + record.bytes + entryOverheadBytes;
+    if (record) space.add(key, record.bytes);
     else skipped++;
-    const isFull = entries.length === it.limit || (bytes > maxBytes && entries.length > 0);
+    const isFull = entries.length === it.limit || (space.isExceeded && entries.length > 0);
     hasMore = record ? isFull : skipped > thresholds.skipped;
     if (hasMore) break;
     if (record) entries.push({ key, version: record.version, value: valueOf(record) });

@@ -21,7 +21,9 @@ export class StemCharges {
   bytes = 0;
   readonly #keys: Pick<OrderedMapView<unknown>, "count">;
   readonly #cachedCounts = new Map<string, number>();
-  /** By how much the counts have changed since {@link settle}. */
+  /** By how much the counts have changed since {@link settle}: that of the last stem, and of the others. */
+  #lastStem = "";
+  #lastAdded = 0;
   readonly #changes = new Map<string, number>();
 
   constructor(keys: Pick<OrderedMapView<unknown>, "count">) {
@@ -30,24 +32,39 @@ export class StemCharges {
 
   /** Notes a new entry, or with -1 a deleted one. */
   note(stem: string, added: number): void {
-    addTo(this.#changes, stem, added);
+    if (stem === "") return;
+    if (stem !== this.#lastStem) this.#switchTo(stem);
+    this.#lastAdded += added;
   }
 
   /** Call it once the keys have all the changes that were noted. */
   settle(): void {
-    if (this.#changes.size === 0) return;
-    for (const [stem, added] of this.#changes) {
-      const cached = this.#cachedCounts.get(stem);
-      const count = cached === undefined ? this.#count(stem) : cached + added;
-      this.bytes += stemChargeBetween(stem, count - added, count);
-      if (count < thresholds.minCachedCount) {
-        this.#cachedCounts.delete(stem);
-        continue;
-      }
-      if (cached === undefined && this.#cachedCounts.size >= thresholds.cachedStems) this.#cachedCounts.clear();
-      this.#cachedCounts.set(stem, count);
+    if (this.#changes.size === 0) {
+      if (this.#lastAdded !== 0) this.#settle(this.#lastStem, this.#lastAdded);
+      this.#lastAdded = 0;
+      return;
     }
+    this.#switchTo("");
+    for (const [stem, added] of this.#changes) this.#settle(stem, added);
     this.#changes.clear();
+  }
+
+  #switchTo(stem: string): void {
+    if (this.#lastAdded !== 0) addTo(this.#changes, this.#lastStem, this.#lastAdded);
+    this.#lastStem = stem;
+    this.#lastAdded = 0;
+  }
+
+  #settle(stem: string, added: number): void {
+    const cached = this.#cachedCounts.get(stem);
+    const count = cached === undefined ? this.#count(stem) : cached + added;
+    this.bytes += stemChargeBetween(stem, count - added, count);
+    if (count < thresholds.minCachedCount) {
+      this.#cachedCounts.delete(stem);
+      return;
+    }
+    if (cached === undefined && this.#cachedCounts.size >= thresholds.cachedStems) this.#cachedCounts.clear();
+    this.#cachedCounts.set(stem, count);
   }
 
   /** Returns what {@link bytes} would gain if these keys, which exist, were deleted, and those were set. */

@@ -1,7 +1,7 @@
 /** Listing the keys and folders under a prefix, page by page. */
 import { assertEquals } from "@std/assert";
 import { KvMachine } from "../../../kv/machine/machine.ts";
-import { entryOverheadBytes, type ListSelection, readList } from "../../../kv/operations/pages.ts";
+import { entryOverheadBytes, type ListSelection, PageSpace, readList } from "../../../kv/operations/pages.ts";
 
 Deno.test("list: each folder appears once, pages end at their limits, and no cursor leaves the prefix", () => {
   const machine = new KvMachine();
@@ -20,4 +20,17 @@ Deno.test("list: each folder appears once, pages end at their limits, and no cur
   const twoEntries = "b/1=vb/2/".length + 2 * entryOverheadBytes;
   assertEquals(page({}, twoEntries), ["b/1=v b/2/", "b/2/"]);
   for (const maxBytes of [1, twoEntries - 1]) assertEquals(page({}, maxBytes), ["b/1=v", "b/1"]);
+});
+
+Deno.test("page space: it is exceeded exactly when the UTF-8 of the keys no longer fits", () => {
+  const keys = ["plain", "ключ", "键", "😀", "plain again"];
+  for (let maxBytes = 0; maxBytes < 200; maxBytes++) {
+    const space = new PageSpace(maxBytes);
+    let bytes = 0;
+    for (const key of keys) {
+      space.add(key, 7);
+      bytes += new TextEncoder().encode(key).length + 7 + entryOverheadBytes;
+      assertEquals(space.isExceeded, bytes > maxBytes);
+    }
+  }
 });
