@@ -10,6 +10,7 @@ import { type BorrowedEntry, isBinary } from "./entry.ts";
 import type { MeasuredKey } from "./key_charges.ts";
 import { legacyOf } from "./legacy_measure.ts";
 import { StoreHash } from "./store_hash.ts";
+import { legacyTextCharge } from "./table_charges.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
 
 /** The totals of a store that is not compact. */
@@ -44,9 +45,4 @@ function chargeOf(key: MeasuredKey, isBinary: boolean, length: number, bytes: nu
   if (!countsMemory) return keyOverheadBytes + key.bytes + bytes;
   const valueCharge = isBinary ? bytes + binaryOverheadBytes : legacyTextCharge(length, bytes);
   return keyOverheadBytes + legacyTextCharge(key.text.length, key.bytes) + valueCharge;
-}
-
-/** Returns the charge of text with this many UTF-16 code units and UTF-8 bytes. */
-export function legacyTextCharge(length: number, bytes: number): number {
-  return bytes === length ? bytes : Math.max(bytes, 2 * length);
 }

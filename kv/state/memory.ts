@@ -29,7 +29,7 @@
  */
 import { fullBudgetsQuotaBytes } from "../limits.ts";
 import { coordinationQuotaSince } from "../version.ts";
-import { legacyTextCharge } from "./legacy_ledger.ts";
+import { legacyTextCharge } from "./table_charges.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
 
 /** The replicated settings of the cluster that a store or a shard is part of. */

@@ -8,7 +8,6 @@
  * @module
  */
 import { binaryOverheadBytes, keyOverheadBytes } from "../limits.ts";
-import { legacyTextCharge } from "./legacy_ledger.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
 
 /** A number of bytes in both forms. */
@@ -36,6 +35,11 @@ export class ChargeTotal implements Charge {
 
 /** The charge of nothing. */
 export const noCharge: Charge = { legacy: 0, compact: 0 };
+
+/** Returns the charge of text with this many UTF-16 code units and UTF-8 bytes. */
+export function legacyTextCharge(length: number, bytes: number): number {
+  return bytes === length ? bytes : Math.max(bytes, 2 * length);
+}
 
 /** The overhead of listing a key in a map. */
 const listing = { legacy: 96, compact: 32 };
