@@ -1,5 +1,5 @@
 /**
- * Remembers where keys were last found or missed in their leaves. The records of a leaf are far apart, so each of the steps
+ * Remembers where keys were last found in their leaves. The records of a leaf are far apart, so each of the steps
  * of a binary search misses the processor's cache. A right hint saves all steps but one or two.
  *
  * Invariant: **a hint only chooses the first steps of a search.** A stale one, or that of another key, costs two more
@@ -15,7 +15,7 @@ const slotBits = 19;
 const positionBits = 10;
 const positionMask = (1 << positionBits) - 1;
 
-/** Allocated by the first search of a packed leaf, so a small store does not pay for it. */
+/** Allocated when a key is first found in a packed leaf, so a small store does not pay for it. */
 let hints: Uint16Array | undefined;
 
 // Fibonacci hashing (Knuth, volume 3, section 6.4).
@@ -42,9 +42,8 @@ export function remember(hash: number, position: number): void {
   missedLeaf = null;
 }
 
-/** Records where a key would be. */
-export function rememberMiss(hash: number, position: number, leaf: object): void {
-  if (leaf !== missedLeaf) remember(hash, position);
+/** Records where a key would be, for the next search only. Later insertions would make a hint in the table stale. */
+export function rememberMiss(position: number, leaf: object): void {
   missedLeaf = leaf;
   missedAt = position;
 }

@@ -20,11 +20,11 @@ function mapOf(keys: string[]) {
 
 const keys = Array.from({ length: 128 }, (_, at) => `hinted/${String(2 * at).padStart(3, "0")}`);
 
-Deno.test("search hints: a search begins where its key was last found or missed", () => {
+Deno.test("search hints: a search begins where its key was last found", () => {
   const map = mapOf(keys);
   map.get(keys[5]);
   map.get("hinted/013");
-  assertEquals([keys[5], "hinted/013", "never sought"].map((key) => hintOf(hashOf(key), {})), [5, 7, -1]);
+  assertEquals([keys[5], "hinted/013", "never sought"].map((key) => hintOf(hashOf(key), {})), [5, -1, -1]);
 });
 
 Deno.test("search hints: similar keys keep their own hints, also after a long common prefix", () => {
