@@ -85,9 +85,8 @@ export class SnapshotPace {
   }
 
   /** Counts a checked block, and resolves when the next may follow. */
-  async checked(bytes: number): Promise<void> {
-    this.#doneBytes += checkShare * bytes;
-    if (this.#mayRest()) await this.#rest();
+  checked(bytes: number): Promise<void> {
+    return this.wrote(checkShare * bytes);
   }
 
   #mayRest(): boolean {

@@ -275,6 +275,25 @@ Deno.test("a write to the log that must not block syncs in the thread pool, howe
     assertEquals([await poolSyncsOf(4, true), await poolSyncsOf(5, false)], [1, 0]);
   }));
 
+Deno.test("large reads use the thread pool, and each gets its own range", () =>
+  withDirectory(async (directory) => {
+    const size = 100_000;
+    const bytes = Uint8Array.from({ length: 2.5 * size }, (_, at) => at % 251);
+    await Deno.writeFile(`${directory}/large`, bytes);
+    const { read } = Deno.FsFile.prototype;
+    let pooledBytes = 0;
+    using _ = stub(Deno.FsFile.prototype, "read", async function (this: Deno.FsFile, target) {
+      const count = await read.call(this, target);
+      pooledBytes += count ?? 0;
+      return count;
+    });
+    const file = await new RealFileSystem(directory, { readOnly: true }).open("large");
+    const offsets = [2 * size, 0, size];
+    const parts = await Promise.all(offsets.map((offset) => file.read(offset, size))).finally(() => file.close());
+    assertEquals(parts, offsets.map((offset) => bytes.subarray(offset, offset + size)));
+    assertEquals(pooledBytes, bytes.length);
+  }));
+
 Deno.test("a program's file is synced without an argument, also while reads wait", async () => {
   const fileSystem = new MemoryFileSystem("/data");
   const argumentCounts = new Set<number>();
