@@ -5,7 +5,7 @@ import { oldReceiverText } from "../../../../kv/shards/reports.ts";
 import { MembersClient } from "../../../../mod.ts";
 import { currentVersion, minWireVersion } from "../../../../raft/core/version.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
-import { shardTimeSince } from "../../../../kv/version.ts";
+import { compactSince } from "../../../../kv/version.ts";
 import { importOldestPeer } from "../../../support/oldest_peer.ts";
 import type { ShardedWorld } from "../../../support/sharded_world.ts";
 import { slow } from "../../../support/slow.ts";
@@ -82,8 +82,7 @@ for (const upgradeAfterMs of [undefined, Infinity]) {
       world.turnOn(2);
       if (upgradeAfterMs === Infinity) {
         const { clock } = simulation;
-        // The group reports what the shard's data needs, which may be less than its former owner's version.
-        const report = oldReceiverText(minWireVersion, shardTimeSince);
+        const report = oldReceiverText(minWireVersion, compactSince);
         await until("the report", () => world.server("g2-1")?.groupStatus().problem === report, { clock });
         await simulation.sleep(5_000);
         const reads = await Promise.allSettled(keys.map((key) => clerk.get(key, { timeoutMs: 1_000 })));
