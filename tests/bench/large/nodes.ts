@@ -36,7 +36,8 @@ export class Nodes implements AsyncDisposable {
     const options = runtime === undefined ? { env: nodeEnvironment() } : { env: {}, program: () => runtime };
     this.cluster = new ProcessCluster({ count, clientTimeoutMs: timeoutMs, ...options });
     this.#quotaBytes = quotaBytes;
-    this.#flags = runtime === undefined ? ["run", "-qA", "--no-config", ...nodeFlags] : [];
+    const heapFlag = `--max-old-space-size=${Math.max(4096, Math.ceil(quotaBytes / 2 ** 20))}`;
+    this.#flags = runtime === undefined ? ["run", "-qA", "--no-config", ...nodeFlags()] : [heapFlag];
   }
 
   get running(): string[] {

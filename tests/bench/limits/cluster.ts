@@ -104,7 +104,7 @@ export class TrialCluster implements AsyncDisposable {
         import.meta.resolve("./program.ts"),
         JSON.stringify({ id, listen, peers, dataDir, nodeKey: this.#nodeKey }),
       ];
-      return this.#spawn(id, ["run", "-A", "--no-config", ...nodeFlags, ...program]);
+      return this.#spawn(id, ["run", "-A", "--no-config", ...nodeFlags(), ...program]);
     }
     const group = { clusterName: controllerClusterName, shards: { group: 1, controllers: servers } };
     const args = nodeCommandLine({

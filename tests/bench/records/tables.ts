@@ -34,7 +34,7 @@ export function denoKvTable(stack: AsyncDisposableStack, record: string): Growin
 }
 
 export function replicatedMap(stack: AsyncDisposableStack, record: string): GrowingTable {
-  const program = ["run", "-A", "--no-config", ...nodeFlags, import.meta.resolve("./map_node.ts")];
+  const program = ["run", "-A", "--no-config", ...nodeFlags(), import.meta.resolve("./map_node.ts")];
   const nodes = stack.use(ProcessCluster.start({ commandLine: (settings) => [...program, JSON.stringify(settings)] }));
   const app = stack.use(connect<MapApp>(nodes.addresses, { timeoutMs: 180_000 }));
   return { name: "ReplicatedMap", nodes, put: (keys) => app.call.put({ keys, record }) };

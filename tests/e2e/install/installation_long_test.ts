@@ -140,9 +140,12 @@ async function checkNpmPackage(test: Deno.TestContext, folder: Folder): Promise<
     const tuningOf = async (command: string, variables = ""): Promise<string> =>
       (await folder.do(`unset DENO_V8_FLAGS DENO_TOKIO_EVENT_INTERVAL; ${variables} ${path} ${balsa} ${command}`))
         .trim();
-    assertEquals(await tuningOf("node"), `${nodeFlags[0]};1`);
-    assertEquals(await tuningOf("shards node"), `${nodeFlags[0]};1`);
-    assertEquals(await tuningOf("node", "DENO_V8_FLAGS=--own DENO_TOKIO_EVENT_INTERVAL=9"), `${nodeFlags[0]},--own;9`);
+    assertEquals(await tuningOf("node"), `${nodeFlags()[0]};1`);
+    assertEquals(await tuningOf("shards node"), `${nodeFlags()[0]};1`);
+    assertEquals(
+      await tuningOf("node", "DENO_V8_FLAGS=--own DENO_TOKIO_EVENT_INTERVAL=9"),
+      `${nodeFlags()[0]},--own;9`,
+    );
     assertEquals(await tuningOf("get node"), "--v8-flags=;");
   });
 

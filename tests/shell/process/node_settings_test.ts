@@ -4,6 +4,7 @@ import { UsageError } from "../../../shell/common/failure.ts";
 import {
   fromArguments,
   nodeCommandLine,
+  nodeFlags,
   type NodeSettings,
   toArguments,
   untilInputEndsFlag,
@@ -85,4 +86,9 @@ Deno.test("a local node may reach every local port, because members may join lat
   const permission = nodeCommandLine({ ...node, peers: { n1: listen, n2: "127.0.0.2:2" } })
     .find((word) => word.startsWith("--allow-net"));
   assertEquals(permission, "--allow-net=127.0.0.1,localhost,[::1],127.0.0.2");
+});
+
+Deno.test("node flags: only a large machine raises the heap's limit, to half of its memory", () => {
+  const heapOf = (gibibytes: number) => /--max-old-space-size=(\d+)/.exec(nodeFlags(gibibytes * 2 ** 30)[0]!)?.[1];
+  assertEquals([1, 8, 32, Infinity].map(heapOf), [undefined, undefined, "16384", undefined]);
 });
