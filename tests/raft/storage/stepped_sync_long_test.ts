@@ -1,4 +1,4 @@
-/** Snapshots of 100 MB on slow disks, with default options, while a client writes and holds a lock. */
+/** Snapshots of 100 MB on slow disks, while a client writes and holds a lock. */
 import { assert } from "@std/assert";
 import { simulatedTests, startKvCluster } from "../../support/simulate.ts";
 import type { KvCluster } from "../../support/simulated_cluster.ts";
@@ -6,6 +6,9 @@ import { throttleDisk } from "../../support/throttled_disk.ts";
 
 const value = new Uint8Array(1_000_000);
 const keyCount = 100;
+
+/** By default, the log could grow to 120 MB first, which takes minutes at one put for each slow sync. */
+const maxRaftState = 32 * 2 ** 20;
 
 const test = simulatedTests({
   network: { framing: false, fragmentProbability: 0 },
@@ -53,15 +56,19 @@ test(
   },
 );
 
-test("stepped sync: a snapshot completes under writes although each sync takes 2 s", { size: 1 }, async (cluster) => {
-  await fill(cluster);
-  throttleDisk(cluster.simulation.process("n1").disk, () => 2_000);
-  await writeUntilSnapshot(cluster, 90_000);
-});
+test(
+  "stepped sync: a snapshot completes under writes although each sync takes 2 s",
+  { size: 1, maxRaftState },
+  async (cluster) => {
+    await fill(cluster);
+    throttleDisk(cluster.simulation.process("n1").disk, () => 2_000);
+    await writeUntilSnapshot(cluster, 90_000);
+  },
+);
 
 test(
   "stepped sync: a follower receives a snapshot although each of its syncs takes 2 s",
-  { size: 3 },
+  { size: 3, maxRaftState },
   async (cluster) => {
     await cluster.stop("n3");
     await fill(cluster);
