@@ -57,11 +57,20 @@ class Run {
   }
 
   /** The snapshot is requested, so it runs at full speed, on all nodes at once. */
-  steadyPuts(): Promise<string> {
+  putsBesideRequestedSnapshot(): Promise<string> {
+    return this.#whileWriting((clerk) => this.#putSteadily(clerk, this.#nodes.snapshot()));
+  }
+
+  /** Overwrites make a snapshot due, which the nodes then pace. */
+  putsBesideRoutineSnapshot(): Promise<string> {
     return this.#whileWriting(async (clerk) => {
-      const sortedMs = await this.#records.putSteadily(clerk, putsPerSecond, this.#nodes.snapshot());
-      const at = (share: number): string => sortedMs[Math.floor(share * (sortedMs.length - 1))].toFixed(1);
-      return `p50 ${at(0.5)}, p99 ${at(0.99)}, max ${at(1)} ms`;
+      const [{ lastApplied: index }] = await this.#nodes.statuses();
+      let isSaving = false;
+      await Promise.all([
+        this.#records.overwrite(clerk, () => !isSaving),
+        this.#nodes.until("a snapshot", () => this.#nodes.isSaving).then(() => isSaving = true),
+      ]);
+      return await this.#putSteadily(clerk, this.#nodes.statuses(({ snapshotIndex }) => snapshotIndex > index));
     });
   }
 
@@ -111,8 +120,7 @@ class Run {
         await this.#nodes.statuses(({ lastApplied }) => lastApplied >= index);
         await this.#nodes.until("three voters", async () => (await cluster.members()).every(isVoter));
       });
-      const sortedMs = await this.#records.putSteadily(clerk, putsPerSecond, caughtUp);
-      return `p99 ${sortedMs[Math.floor(0.99 * sortedMs.length)].toFixed(1)} ms`;
+      return await this.#putSteadily(clerk, caughtUp);
     });
   }
 
@@ -136,6 +144,12 @@ class Run {
 
   get #backupPath(): string {
     return `${this.#nodes.cluster.directory}/backup`;
+  }
+
+  async #putSteadily(clerk: Clerk, end: Promise<unknown>): Promise<string> {
+    const sortedMs = await this.#records.putSteadily(clerk, putsPerSecond, end);
+    const at = (share: number): string => sortedMs[Math.floor(share * (sortedMs.length - 1))].toFixed(1);
+    return `p50 ${at(0.5)}, p99 ${at(0.99)}, max ${at(1)} ms`;
   }
 
   /** Runs a load, and adds the number of terms that began meanwhile to its note. */
@@ -184,7 +198,8 @@ async function runLarge(plan: Plan): Promise<void> {
   const run = new Run(plan, nodes);
   const phases: Record<string, () => Promise<string>> = {
     "Fill": () => run.fill(),
-    "2,000 puts a second during a snapshot": () => run.steadyPuts(),
+    "2,000 puts a second, requested snapshot": () => run.putsBesideRequestedSnapshot(),
+    "2,000 puts a second, routine snapshot": () => run.putsBesideRoutineSnapshot(),
     "Overwrites during a snapshot": () => run.heavyOverwrites(),
     "Close and restart": () => run.close(),
     "Overwrites, kill -9 and restart": () => run.kill(),

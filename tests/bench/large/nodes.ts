@@ -5,6 +5,8 @@
  */
 import { fileURLToPath } from "node:url";
 import type { KvStatus } from "../../../mod.ts";
+import { existsSync } from "node:fs";
+import { savingName } from "../../../raft/storage/file_names.ts";
 import { nodeEnvironment, nodeFlags } from "../../../shell/process/node_settings.ts";
 import { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
@@ -90,6 +92,11 @@ export class Nodes implements AsyncDisposable {
     const index = Math.min(...(await this.statuses()).map(({ lastApplied }) => lastApplied));
     for (const id of this.running) Deno.kill(this.cluster.pid(id), "SIGUSR2");
     await this.statuses(({ snapshotIndex }) => snapshotIndex >= index);
+  }
+
+  /** Whether any node is writing or checking a snapshot. */
+  get isSaving(): boolean {
+    return this.running.some((id) => existsSync(`${this.cluster.dataDir(id)}/${savingName}`));
   }
 
   /** The most CPU time that a node has used since it started, in seconds. */

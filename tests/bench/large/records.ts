@@ -45,7 +45,7 @@ export class Records {
   }
 
   /** Puts at a fixed rate until `end`. Returns the sorted latencies in milliseconds, from when each put was due. */
-  async putSteadily(clerk: Clerk, perSecond: number, end: Promise<void>): Promise<Float64Array> {
+  async putSteadily(clerk: Clerk, perSecond: number, end: Promise<unknown>): Promise<Float64Array> {
     const latenciesMs: number[] = [];
     const puts: Promise<void>[] = [];
     const startMs = performance.now();
