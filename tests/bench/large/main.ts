@@ -116,7 +116,7 @@ class Run {
     await Deno.remove(cluster.dataDir(lost), { recursive: true });
     return await this.#whileWriting(async (clerk) => {
       const [{ lastApplied: index }] = await this.#nodes.statuses();
-      const caughtUp = this.#nodes.start([lost], [cluster.peers[leader]]).then(async () => {
+      const caughtUp = this.#nodes.start([lost], [cluster.peers[leader] as string]).then(async () => {
         await this.#nodes.statuses(({ lastApplied }) => lastApplied >= index);
         await this.#nodes.until("three voters", async () => (await cluster.members()).every(isVoter));
       });
@@ -135,7 +135,7 @@ class Run {
   /** Starts only the first node of the new cluster. The others would join as a replaced member does. */
   async restore(): Promise<string> {
     const { cluster } = this.#nodes;
-    const [id] = cluster.ids;
+    const id = cluster.ids[0] as string;
     await this.#nodes.end("kill");
     for (const one of cluster.ids) await Deno.remove(cluster.dataDir(one), { recursive: true });
     await restoreBackup(await openBackup(this.#backupPath), { id, peers: cluster.peers, dataDir: cluster.dataDir(id) });
@@ -148,7 +148,7 @@ class Run {
 
   async #putSteadily(clerk: Clerk, end: Promise<unknown>): Promise<string> {
     const sortedMs = await this.#records.putSteadily(clerk, putsPerSecond, end);
-    const at = (share: number): string => sortedMs[Math.floor(share * (sortedMs.length - 1))].toFixed(1);
+    const at = (share: number): string => (sortedMs[Math.floor(share * (sortedMs.length - 1))] ?? NaN).toFixed(1);
     return `p50 ${at(0.5)}, p99 ${at(0.99)}, max ${at(1)} ms`;
   }
 

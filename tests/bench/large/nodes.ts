@@ -24,6 +24,9 @@ export interface Peaks {
   readonly diskBytes: number;
 }
 
+/** At least one node runs. */
+type Statuses = [KvStatus, ...KvStatus[]];
+
 /** A cluster whose nodes share a quota. */
 export class Nodes implements AsyncDisposable {
   readonly cluster: ProcessCluster;
@@ -78,13 +81,13 @@ export class Nodes implements AsyncDisposable {
   }
 
   /** Waits until the status of each running node is right, and returns them all. */
-  async statuses(isRight: (status: KvStatus) => boolean = () => true): Promise<KvStatus[]> {
+  async statuses(isRight: (status: KvStatus) => boolean = () => true): Promise<Statuses> {
     let found: (KvStatus | null)[] = [];
     await this.until("the nodes' status", async () => {
       found = await Promise.all(this.running.map((id) => this.cluster.status(id)));
       return found.every((status) => status !== null && isRight(status));
     });
-    return found as KvStatus[];
+    return found as Statuses;
   }
 
   /** Makes each node save a snapshot, and waits for them all. */

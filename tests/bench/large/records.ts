@@ -17,6 +17,10 @@ const sampledValues = 2_000;
 
 const keyOf = (at: number): string => `record/${String(at).padStart(9, "0")}`;
 
+function increment(counts: Uint32Array, at: number): void {
+  counts[at] = (counts[at] ?? 0) + 1;
+}
+
 /** The keys of a run. */
 export class Records {
   count = 0;
@@ -54,7 +58,7 @@ export class Records {
       const at = this.#nextScattered();
       const { key, value } = this.#nextWrite(at);
       await clerk.put(key, value);
-      this.#acknowledged[at]++;
+      increment(this.#acknowledged, at);
       latenciesMs.push(performance.now() - dueMs);
     };
     const timer = setInterval(() => {
@@ -72,7 +76,8 @@ export class Records {
     do {
       const page = await clerk.keys({ prefix: "record/", limit: 10_000, cursor });
       for (const { key, version } of page.entries) {
-        if (key !== keyOf(at) || version < this.#acknowledged[at] || version > this.#sent[at]) {
+        const isPossible = version >= (this.#acknowledged[at] ?? 0) && version <= (this.#sent[at] ?? 0);
+        if (key !== keyOf(at) || !isPossible) {
           throw new Error(`Expected ${keyOf(at)} at version ${this.#acknowledged[at]}; found ${key} at ${version}`);
         }
         this.#acknowledged[at] = this.#sent[at] = version;
@@ -94,7 +99,7 @@ export class Records {
         const batch = Array.from({ length: size }, next).filter((at) => at !== null);
         if (batch.length === 0) return;
         await clerk.transaction({ then: batch.map((at) => this.#nextWrite(at)) });
-        for (const at of batch) this.#acknowledged[at]++;
+        for (const at of batch) increment(this.#acknowledged, at);
       }
     }));
   }
@@ -105,7 +110,7 @@ export class Records {
   }
 
   #nextWrite(at: number) {
-    this.#sent[at]++;
+    increment(this.#sent, at);
     return { kind: "put", key: keyOf(at), value: this.#valueOf(at) } as const;
   }
 
