@@ -10,8 +10,8 @@ import type { SeededRandom } from "../../raft/testing/seeded_random.ts";
 export function drawVariedWrite(random: SeededRandom): Operation {
   const stems = ["", "k", "a@i/1/", "a@i/2/", "пользователи@i/1/", `${"long/".repeat(100)}b@i/1/`, "a@i/"];
   const key = () => `${random.pick(stems)}s${random.pick(["", "é"])}#${random.pick(["", "1", "11", "я1"])}`;
-  const texts = ["", "1", "1", "11", "я", "я1", "#1", "😀".repeat(60), "x".repeat(300), `€${"x".repeat(5_000)}`];
-  const value = () => random.integer(6) === 0 ? new Uint8Array(random.pick([1, 5_000])).fill(49) : random.pick(texts);
+  const strings = ["", "1", "1", "11", "я", "я1", "#1", "😀".repeat(60), "x".repeat(300), `€${"x".repeat(5_000)}`];
+  const value = () => random.integer(6) === 0 ? new Uint8Array(random.pick([1, 5_000])).fill(49) : random.pick(strings);
   const write = () =>
     random.pick(
       [
