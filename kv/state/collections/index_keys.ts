@@ -46,7 +46,11 @@ export interface IndexEntry {
   readonly isUnique: boolean;
 }
 
-type JsonObject = Record<string, unknown>;
+/** A parsed record. */
+export type JsonObject = Record<string, unknown>;
+
+/** A value that an index can hold. */
+export type IndexValue = string | number | boolean | null;
 
 /** With this limit, the keys of 1,000 records fit into a `getMany`. */
 const maxNameBytes = 512;
@@ -68,6 +72,12 @@ export function endsWithId(key: string, start: number): boolean {
 
 /** Names a definition in queries and comparisons. */
 export const specOf = ({ fields, unique }: Definition): string => JSON.stringify([unique, ...fields]);
+
+/** The inverse of {@link specOf}. */
+export function definitionOfSpec(spec: string): Definition {
+  const [unique, ...fields] = JSON.parse(spec) as [boolean, ...string[]];
+  return { fields, unique };
+}
 
 /** Without a prefix, the keys of the entries are those that the bounds and cursors of a query refer to. */
 export function indexerOf({ fields, unique }: Definition, prefix = ""): Indexer {
@@ -170,7 +180,8 @@ function entriesOfArrays(
 /** Concatenates the parts of a key. The result of `+` would be a rope, which slows each comparison of a search. */
 export const joined = (...parts: string[]): string => parts.join("");
 
-function valueAt(doc: JsonObject, id: string, names: readonly string[]): unknown {
+/** Returns the value at a path; null if there is none. */
+export function valueAt(doc: JsonObject, id: string, names: readonly string[]): unknown {
   let value: unknown = doc;
   for (const name of names) {
     if (value === doc && name === "id") value = id;
@@ -197,7 +208,8 @@ function encodeAll(values: Iterable<unknown>): string[] | null {
   return parts;
 }
 
-const encodedNull = "-#";
+/** The part of a key for null. */
+export const encodedNull = "-#";
 
 /** Returns the part of a key for a value; null if no index can hold it. */
 export function encodeValue(value: unknown): string | null {
@@ -206,6 +218,30 @@ export function encodeValue(value: unknown): string | null {
   if (typeof value === "string") return value.length > maxKeyBytes ? null : `s${escaped(value)}#`;
   return typeof value === "number" && !Number.isNaN(value) ? `n${sortableHex(value)}#` : null;
 }
+
+/** The inverse of {@link encodeValue}, for a part without its final "#". */
+export function decodeValue(part: string): IndexValue {
+  const rest = part.slice(1);
+  if (part[0] === "s") return rest.includes("%") || rest.includes("\ud7ff") ? unescaped(rest) : rest;
+  if (part[0] === "b") return rest === "1";
+  if (part[0] !== "n") return null;
+  const digits = rest.padEnd(16, "0");
+  const high = parseInt(digits.slice(0, 8), 16);
+  const isNegative = high < 2 ** 31;
+  float.setInt32(0, high ^ (isNegative ? -1 : 1 << 31));
+  float.setInt32(4, parseInt(digits.slice(8), 16) ^ (isNegative ? -1 : 0));
+  return float.getFloat64(0);
+}
+
+/** Returns where the `count` values end that begin at `start` in a key. */
+export function endOfValues(key: string, start: number, count: number): number {
+  let end = start;
+  for (let at = 0; at < count; at++) end = key.indexOf("#", end) + 1;
+  return end;
+}
+
+const unescaped = (text: string): string =>
+  text.replace(/%..|\ud7ff..../g, (escape) => String.fromCharCode(parseInt(escape.slice(1), 16)));
 
 const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, "0");
 
