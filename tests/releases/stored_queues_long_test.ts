@@ -22,6 +22,18 @@ for (const { name: release } of withQueues) {
       assertEquals(await Array.fromAsync(queue.failed()), [
         { id: "failed", data: dataOf("failed"), attempts: 1, error: "no route" },
       ]);
+      const expected = [
+        ["waiting", "waiting", 0],
+        ["due", "waiting", 0],
+        ["delayed", "delayed", 0],
+        ["backing-off", "delayed", 1],
+        ["running", "running", 1],
+        ["failed", "failed", 1],
+      ] as const;
+      for (const [id, state, attempts] of expected) {
+        const job = await queue.get(id);
+        assertEquals([job?.state, job?.attempts], [state, attempts], id);
+      }
       for (const id of ["waiting", "due", "delayed", "backing-off", "running", "failed"]) {
         assertEquals(await queue.add(null, { id }), null, id);
         assertEquals(await queue.remove(id), id !== "running", id);

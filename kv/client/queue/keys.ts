@@ -16,13 +16,18 @@
  * TRIES    6 digits for the attempts so far, a comma, and 1 digit for those whose worker died (at most 9)
  * ```
  *
+ * After a failed attempt, a record also has the member "error", if there is space for it. Releases up to 0.16.0 ignore
+ * that member, and drop it when they queue the job again.
+ *
  * A name cannot contain "/@", and an id comes last, so both may contain "/". All fields have a fixed width, and a job
  * has the same size whether it is queued or running. That lets a full store drain.
  *
  * @module
  */
 import { ClerkError } from "../errors.ts";
+import { maxValueBytes } from "../../limits.ts";
 import type { Value } from "../../values.ts";
+import { utf8Bytes } from "../../../raft/common/encoding/fields.ts";
 import type { Random } from "../../../raft/common/ports/clock.ts";
 
 /** Ends the name of a queue in its keys. */
@@ -58,6 +63,8 @@ export interface Marker {
 export interface JobRecord {
   readonly at: string;
   readonly data: unknown;
+  /** The error of the last attempt after which the job was queued again. */
+  readonly error: string | null;
 }
 
 /** Builds and parses the keys of one queue. */
@@ -106,6 +113,12 @@ export class QueueKeys {
     return key.slice(this.queued.length + "ready/".length + stampDigits + 1);
   }
 
+  /** Returns the state that the key of a queued or running job stands for at `wallMs`. */
+  stateOf(key: string, wallMs: number): "waiting" | "delayed" | "running" {
+    if (key.startsWith(this.running)) return "running";
+    return key.startsWith(this.lane("later")) && key >= this.dueBound(wallMs) ? "delayed" : "waiting";
+  }
+
   /** Returns the stamp in the key of a queued job; 0 if it is malformed. */
   stampOf(key: string): number {
     const start = this.queued.length + "ready/".length;
@@ -150,15 +163,20 @@ export function decodeError(value: Value): string {
   return textOf(value).slice(triesLength + 1);
 }
 
-export function encodeRecord(place: string, json: string): string {
-  return `{"at":"${place}","data":${json}}`;
+/** Omits an error that would make the record too long for a value. */
+export function encodeRecord(place: string, json: string, error: string | null = null): string {
+  const members = `"at":"${place}","data":${json}`;
+  if (error === null) return `{${members}}`;
+  const record = `{${members},"error":${JSON.stringify(error)}}`;
+  return utf8Bytes(record) <= maxValueBytes ? record : `{${members}}`;
 }
 
 /** Returns null if the record is missing or malformed. */
 export function decodeRecord(value: Value): JobRecord | null {
   try {
-    const record = JSON.parse(textOf(value));
-    return placePattern.test(record.at) && "data" in record ? record : null;
+    const { at, data, error } = JSON.parse(textOf(value));
+    if (!placePattern.test(at) || data === undefined) return null;
+    return { at, data, error: typeof error === "string" ? error : null };
   } catch {
     return null;
   }

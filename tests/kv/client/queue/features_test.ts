@@ -79,6 +79,8 @@ test("a token for the queue's name is enough", async (world, simulation) => {
   await queue.add(0, { id: "a" });
   world.store.clerk("dies", token).queue("mails").work(() => simulation.process("dies").kill(), { leaseMs: 500 });
   await world.until(() => !simulation.process("dies").isAlive);
+  assertEquals(await queue.get("a"), { state: "running", attempts: 1, error: null });
+  await assertRejects(() => clerk.queue("other").get("a"), ClerkError, "token");
   const errors: unknown[] = [];
   const worker = queue.work(() => {}, { leaseMs: 500, attempts: 1, onError: (error) => errors.push(error) });
   await world.until(async () => (await queue.counts()).failed === 1);

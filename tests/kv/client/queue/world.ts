@@ -65,7 +65,7 @@ export class World {
   /** Routes a machine's calls of `method` through `wrapper`, which receives their first argument as JSON. */
   intercept(
     machine: string,
-    method: "txn" | "transaction" | "range" | "watch" | "lockState",
+    method: "txn" | "transaction" | "getMany" | "range" | "watch" | "lockState",
     wrapper: (call: () => unknown, request: string) => unknown,
   ): void {
     const clerk = this.clerkOn(machine);
