@@ -78,6 +78,8 @@ export class OrderedMap<Item> {
   #foundLeaf: Leaf<Item> | null = null;
   #foundKey = "";
   #foundAt = 0;
+  /** The position of the child in each branch above the leaf, from the root down. */
+  readonly #foundPath: number[] = [];
   /** False if the leaf is shared with a view or a copy, and so must not be changed in place. */
   #isFoundOwned = false;
 
@@ -176,6 +178,11 @@ export class OrderedMap<Item> {
       found.replace(this.#foundAt, key, value);
       return replaced;
     }
+    if (found !== null && this.#foundAt < 0 && this.#isFoundOwned && found.size < found.maxSize) {
+      this.#resizeFoundPath(1);
+      found.insert(~this.#foundAt, key, value);
+      return undefined;
+    }
     this.#previous = undefined;
     const root = this.#own(this.#root);
     this.#root = root;
@@ -222,6 +229,11 @@ export class OrderedMap<Item> {
     const found = this.#foundLeaf;
     this.#foundLeaf = null;
     if (previous === undefined) return undefined;
+    if (found !== null && this.#isFoundOwned && !isUnderfull(found)) {
+      this.#resizeFoundPath(-1);
+      found.remove(this.#foundAt);
+      return previous;
+    }
     this.#root = this.#own(trimmedRoot(this.#root));
     let node: Node<Item> = this.#root;
     while (!node.isLeaf) {
@@ -274,8 +286,10 @@ export class OrderedMap<Item> {
     const owner = this.#owner;
     let node = this.#root;
     let isOwned = node.owner === owner;
-    while (!node.isLeaf) {
-      node = node.children[upperBound(node.separators, key)] as Node<Item>;
+    for (let depth = 0; !node.isLeaf; depth++) {
+      const position = upperBound(node.separators, key);
+      this.#foundPath[depth] = position;
+      node = node.children[position] as Node<Item>;
       isOwned &&= node.owner === owner;
     }
     this.#foundLeaf = node;
@@ -283,6 +297,15 @@ export class OrderedMap<Item> {
     this.#foundAt = node.search(key);
     this.#isFoundOwned = isOwned;
     return node;
+  }
+
+  /** Counts added keys in the branches above the found leaf, without comparing keys again. */
+  #resizeFoundPath(added: number): void {
+    let node = this.#root;
+    for (let depth = 0; !node.isLeaf; depth++) {
+      node.size += added;
+      node = node.children[this.#foundPath[depth] as number] as Node<Item>;
+    }
   }
 
   /** Gives up the ownership of all nodes, because a view will share them. */
@@ -300,7 +323,7 @@ export class OrderedMap<Item> {
     const { separators, children } = branch;
     let position = upperBound(separators, key);
     const target = children[position];
-    if (target !== undefined && widthOf(target) < Math.max(2, minShare * maxWidthOf(target))) {
+    if (target !== undefined && isUnderfull(target)) {
       this.#mergeOrRebalance(branch, position);
       position = upperBound(separators, key);
     }
@@ -663,6 +686,10 @@ function widthOf<Item>(node: Node<Item>): number {
 
 function maxWidthOf<Item>(node: Node<Item>): number {
   return node.isLeaf ? node.maxSize : maxBranchWidth;
+}
+
+function isUnderfull<Item>(node: Node<Item>): boolean {
+  return widthOf(node) < Math.max(2, minShare * maxWidthOf(node));
 }
 
 /** Returns the number of nodes in a tree. */
