@@ -64,7 +64,9 @@ interface Stem {
 
 const noStem: Stem = { text: "", bytes: 0, hash: emptyHash };
 
-/** A run of entries measures its stem once, and gets the same string, which a `Map` need not hash again. */
+/** A stem in use is measured once, and its entries get the same string, which a `Map` need not hash again. */
+const recentStems = new Map<string, Stem>();
+const maxRecentStems = 256;
 let lastStem = noStem;
 
 /** Returns a key's stem. Its text is "" if there is none. */
@@ -72,8 +74,15 @@ export function stemOf(key: string): Stem {
   const length = stemLengthOf(key);
   if (length === 0) return noStem;
   const text = key.slice(0, length);
-  if (text !== lastStem.text) lastStem = { text, bytes: utf8Bytes(text), hash: continueHash(emptyHash, text) };
+  if (text !== lastStem.text) lastStem = recentStems.get(text) ?? addRecentStem(text);
   return lastStem;
+}
+
+function addRecentStem(text: string): Stem {
+  const stem = { text, bytes: utf8Bytes(text), hash: continueHash(emptyHash, text) };
+  if (recentStems.size >= maxRecentStems) recentStems.clear();
+  recentStems.set(text, stem);
+  return stem;
 }
 
 /** Whether a key is an index entry that ends with its value, which then costs nothing. */

@@ -46,13 +46,15 @@ interface Addition extends IndexEntry {
 
 /** What a command adds to one index. */
 interface Run {
+  /** The prefix of the index. */
+  readonly key: string;
   readonly index: Index;
   readonly records: string;
   readonly additions: Addition[];
 }
 
 /** An entry that the record `holder` has too. */
-type Taken = Addition & Omit<Run, "additions"> & { readonly holder: string };
+type Taken = Addition & Pick<Run, "index" | "records"> & { readonly holder: string };
 
 const none: readonly IndexEntry[] = [];
 
@@ -100,8 +102,8 @@ export class EntryChanges {
   readonly #ids: string[] = [];
   /** An upper bound of their charge, including that of new stems. */
   #maxAddedBytes = 0;
-  /** The charge of the entries that are removed or overwritten, without their stems. */
-  #freedBytes = 0;
+  /** The entries that are removed or overwritten. */
+  readonly #freed: { readonly key: string; readonly value: Value }[] = [];
 
   constructor(tables: Tables) {
     this.#tables = tables;
@@ -127,11 +129,12 @@ export class EntryChanges {
       if (mayLack && store.entry(key)?.value !== id) continue;
       this.#removed ??= new Set();
       this.#removed.add(key);
-      this.#freedBytes += store.bytesOf(key, id);
+      this.#freed.push({ key, value: id });
     }
     if (added.length === 0) return;
-    if (!this.#runs.has(index.prefix)) this.#runs.set(index.prefix, { index, records, additions: [] });
-    const { additions } = this.#runs.get(index.prefix) as Run;
+    const { prefix } = index;
+    if (!this.#runs.has(prefix)) this.#runs.set(prefix, { key: prefix, index, records, additions: [] });
+    const { additions } = this.#runs.get(prefix) as Run;
     for (const { key, isUnique } of added) {
       additions.push({ key, isUnique, id, position, serial: this.#additionCount++ });
     }
@@ -143,8 +146,7 @@ export class EntryChanges {
    */
   findTaken(nowMs: number, order: "keys" | "replacements"): Taken | null {
     let first: Taken | null = null;
-    for (const prefix of [...this.#runs.keys()].sort()) {
-      const { index, records, additions } = this.#runs.get(prefix) as Run;
+    for (const { index, records, additions } of sortedByKey([...this.#runs.values()])) {
       let previous: Addition | undefined;
       for (const addition of sortedByKey(additions)) {
         const isRepeated = addition.isUnique && addition.key === previous?.key;
@@ -170,7 +172,7 @@ export class EntryChanges {
       const isLive = store.versionOf(records + holder) > 0 && !expiries.hasExpired(records + holder, nowMs);
       if (isLive) return holder;
     }
-    if (holder !== undefined) this.#freedBytes += store.bytesOf(key, holder);
+    if (holder !== undefined) this.#freed.push({ key, value: holder });
     this.#maxAddedBytes += keyOverheadBytes + 3 * (key.length + id.length);
     this.#keys.push(key);
     this.#ids.push(id);
@@ -180,11 +182,12 @@ export class EntryChanges {
   /** Whether the store would end up above both its quota and `bytesBefore`. Call it after {@link findTaken}. */
   exceedsQuota(bytesBefore: number): boolean {
     const { store } = this.#tables;
-    const availableBytes = Math.max(bytesBefore, store.quotaBytes) - store.bytes + this.#freedBytes;
+    const availableBytes = Math.max(bytesBefore, store.quotaBytes) - store.bytes;
     // Measuring the entries would take another pass over their characters.
     if (this.#maxAddedBytes <= availableBytes) return false;
     let addedBytes = store.bytesOfStems(this.#removed ?? [], this.#keys);
     for (const [at, key] of this.#keys.entries()) addedBytes += store.bytesOf(key, this.#ids[at] as string);
+    for (const { key, value } of this.#freed) addedBytes -= store.bytesOf(key, value);
     if (addedBytes <= availableBytes) return false;
     store.onFull?.();
     return true;

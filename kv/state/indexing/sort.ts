@@ -20,8 +20,8 @@ const byKey = (left: Keyed, right: Keyed): number => left.key < right.key ? -1 :
 /** Returns the items in the order of their keys. Those with equal keys keep their order. */
 export function sortedByKey<Item extends Keyed>(items: readonly Item[]): readonly Item[] {
   const count = items.length;
-  if (count < minItems) return items.toSorted(byKey);
   if (items.every(({ key }, at) => at === 0 || (items[at - 1] as Item).key <= key)) return items;
+  if (count < minItems) return items.toSorted(byKey);
   const start = sharedLength(items);
   // The lower bits of each safe integer hold the item's position.
   const scale = 2 ** Math.ceil(Math.log2(count));
