@@ -22,12 +22,16 @@ import { inPlace } from "./places.ts";
 import { pageOf, type ToResult } from "./results.ts";
 import type { WatchSource } from "./watches/watch.ts";
 import type { PageReader } from "./watches/watch_source.ts";
-import { defaultPageKeys } from "../limits.ts";
+import { defaultPageKeys, maxScanMs } from "../limits.ts";
 import type { KvAnswer, RangeEntry } from "../operations/answers.ts";
 import type { Operation } from "../operations/mod.ts";
+import { type FindQuery, formatPlan } from "../operations/plans.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { RecordsQuery } from "../operations/records.ts";
+import type { Plan } from "../state/query/plan.ts";
 import type { WatchSelection } from "../state/watches.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
+import { offAbort, onAbort } from "../../raft/common/runtime/abort_listeners.ts";
 import type { Clock, Random } from "../../raft/common/ports/clock.ts";
 import type { ServiceWaitOptions } from "../../raft/rsm/service/client/contracts/options.ts";
 import { CallOrder } from "../../raft/rsm/service/client/order/call_order.ts";
@@ -35,6 +39,9 @@ import { CallOrder } from "../../raft/rsm/service/client/order/call_order.ts";
 type CoreOptions =
   & Pick<ClerkOptions, "idempotency" | "token">
   & Required<Pick<ClerkOptions, "clock" | "random" | "timeoutMs">>;
+
+/** A {@link FindQuery} as a collection sends it. */
+type PlannedQuery = Pick<FindQuery, "kind" | "key"> & { readonly plan: Plan; readonly atLogTime?: boolean };
 
 /**
  * What both cores have in common; see the module comment.
@@ -78,7 +85,7 @@ export abstract class ClientCore implements ClosableClient {
   /** Sends a query. All reads except watches use this method. */
   abstract ask<Result>(query: KvQuery, options: GetOptions, toResult: (answer: KvAnswer) => Result): Promise<Result>;
 
-  /** Sends a long-poll query to the leader. */
+  /** Sends a long-poll query: a `find` to any node, and others to the leader. */
   abstract longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer>;
 
   /** Returns the source of changes for a watch of these keys by `client`. */
@@ -112,8 +119,39 @@ export abstract class ClientCore implements ClosableClient {
   }
 
   /** Sends the query of a collection. It is a method of its own so that it can be traced. */
-  records(query: RecordsQuery, options: GetOptions = {}): Promise<KvAnswer> {
-    return this.ask(query, options, (answer) => answer);
+  records(query: RecordsQuery | PlannedQuery, options: GetOptions = {}): Promise<KvAnswer> {
+    return query.kind === "find" ? this.#find(query, options) : this.ask(query, options, (answer) => answer);
+  }
+
+  /** The answer is "found" or "noIndex"; see `kv/machine/scans.ts`. */
+  async #find({ key, plan, atLogTime = false }: PlannedQuery, options: GetOptions): Promise<KvAnswer> {
+    const query = { kind: "find", key, plan: formatPlan(plan), atLogTime } as const;
+    const { timeoutMs = this.defaultTimeoutMs, signal, consistency } = options;
+    const startMs = this.clock.monotonicMs();
+    const first = await this.ask({ ...query, stage: "first" }, options, (answer) => answer);
+    if (!isUnfinished(first)) return first;
+    const leftMs = Math.max(1, Math.ceil(startMs + timeoutMs - this.clock.monotonicMs()));
+    const waitMs = Math.min(leftMs, maxScanMs);
+    const timeout = new AbortController();
+    const timer = leftMs === Infinity ? null : this.clock.after(leftMs, () => timeout.abort());
+    const abort = (): void => timeout.abort(signal?.reason);
+    if (signal?.aborted) abort();
+    onAbort(signal, abort);
+    try {
+      const stage = consistency === "stale" ? "longStale" : "long";
+      const answer = await this.longPoll({ ...query, stage }, { waitMs, signal: timeout.signal });
+      if (!isUnfinished(answer)) return answer;
+    } catch (error) {
+      if (signal?.aborted || !timeout.signal.aborted) throw error;
+    } finally {
+      timer?.cancel();
+      offAbort(signal, abort);
+    }
+    throw new ClerkError(
+      "timeout",
+      `Cannot query the records of ${quote(query.key)}: it has not finished in ${Math.min(timeoutMs, maxScanMs)} ms; ` +
+        "narrow it with an index",
+    );
   }
 
   /** Returns the catalogs of the collections whose names begin with `prefix`. */
@@ -136,6 +174,8 @@ export abstract class ClientCore implements ClosableClient {
     return Promise.resolve(1);
   }
 }
+
+const isUnfinished = (answer: KvAnswer): boolean => "kind" in answer && answer.kind === "unfinished";
 
 /** A `Clerk` or a `ShardClerk`, for the modules below those classes, which cannot name them. */
 interface Client {

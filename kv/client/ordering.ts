@@ -101,6 +101,7 @@ export function claimsOfQuery(query: KvQuery, isStale: boolean, claim: Claims<Cl
     case "sizes":
       return rangeClaims("scan", { prefix: query.prefix });
     case "records":
+    case "find":
       return rangeClaims("scan", { prefix: query.key });
     case "acrossShards":
       return query.queries.flatMap((one) => claimsOfQuery(one, isStale));

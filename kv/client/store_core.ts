@@ -130,6 +130,7 @@ export class StoreCore extends ClientCore {
   }
 
   override longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer> {
+    if (query.kind === "find") return this.#service.wait(query, options);
     // This query must go to the leader. The long-poll connection of `#service` is unsuitable, because it carries
     // watches and may be connected to a follower. `urgentClient` has its own connections.
     return this.#service.urgentClient.wait(query, options);

@@ -16,6 +16,7 @@ import { WatchHistory } from "../state/watches.ts";
 import { keysAt } from "../operations/lifetime.ts";
 import type { ReadableState } from "../operations/query.ts";
 import { ttlsCountDowntimeSince } from "../version.ts";
+import { findAtOnce } from "./scans.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 
 /** The settings of the tables. */
@@ -68,6 +69,7 @@ export class State extends StoredState implements ReadableState {
    */
   #appliedAtMs = 0;
   readonly cluster: ClusterSettings;
+  readonly find: ReadableState["find"] = findAtOnce;
 
   constructor(
     history: WatchHistory,

@@ -9,23 +9,26 @@ import { answerShape, type KvAnswer } from "../operations/answers.ts";
 import { answerOf, type KvQuery } from "../operations/queries.ts";
 import type { ReadableState } from "../operations/query.ts";
 import { isWatchQuery } from "../operations/watch_queries.ts";
+import { type ScanQueue, WaitingScans } from "./scans.ts";
 import type { WatchRegistry } from "./watch_registry.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 import type { Waiter, Waiting } from "../../raft/rsm/service/served_machine.ts";
 import { byteCost, type LongPoll, LongPolls } from "../../raft/rsm/service/server/long_polls.ts";
 
-/** Holds `lockGrant` and `connectWatch` queries, and passes watches to their registry. */
+/** Holds `lockGrant` and `connectWatch` queries, and passes watches and scans on. */
 export class WaitingQueries implements Waiting<KvQuery, KvAnswer> {
   readonly #state: ReadableState;
   readonly #grants: KeyedPolls<number>;
   readonly #tableWatches: KeyedPolls<string>;
   readonly #watches: WatchRegistry;
+  readonly #scans: WaitingScans;
 
-  constructor(state: ReadableState, clock: Clock, watches: WatchRegistry) {
+  constructor(state: ReadableState, clock: Clock, watches: WatchRegistry, scanQueue?: ScanQueue) {
     this.#state = state;
     this.#grants = new KeyedPolls(clock, () => maxWaitingGrants);
     this.#tableWatches = new KeyedPolls(clock, () => maxWaitingWatches);
     this.#watches = watches;
+    this.#scans = new WaitingScans(state, clock, scanQueue);
     this.restored();
   }
 
@@ -35,6 +38,12 @@ export class WaitingQueries implements Waiting<KvQuery, KvAnswer> {
     this.#state.table.onChanged = (key) => this.#tableWatches.wakeKey(key);
     this.#grants.wakeAll();
     this.#tableWatches.wakeAll();
+    this.discarded();
+  }
+
+  /** Call it when the tables have been dropped. Their memory must not be kept by a scan. */
+  discarded(): void {
+    this.#scans.close();
   }
 
   /**
@@ -53,7 +62,8 @@ export class WaitingQueries implements Waiting<KvQuery, KvAnswer> {
   }
 
   /** See {@link Waiting}. */
-  wait(query: KvQuery, waiter: Waiter<KvAnswer>): boolean {
+  wait(query: KvQuery, waiter: Waiter<KvAnswer>, current?: KvAnswer): boolean {
+    if (query.kind === "find") return this.#scans.wait(query, waiter, current);
     if (isWatchQuery(query)) {
       // The caller has already checked that there is no matching change so far.
       const from = { index: Math.max(query.index, this.#state.history.index + 1), offset: 0 };
@@ -78,6 +88,7 @@ export class WaitingQueries implements Waiting<KvQuery, KvAnswer> {
     this.#grants.close();
     this.#tableWatches.close();
     this.#watches.close();
+    this.#scans.close();
   }
 }
 

@@ -1,6 +1,6 @@
 /**
  * The query that filters, merges and projects the records of a collection, and the text of its plan.
- * `kv/state/query/` executes it.
+ * `kv/machine/scans.ts` answers it.
  *
  * @module
  */
@@ -8,16 +8,25 @@ import { maxKeyBytes, maxPageKeys, maxQueryBytes, maxQueryConditions, maxQueryRa
 import { isObject, parseJson } from "../state/collections/index_keys.ts";
 import type { Operator, Plan } from "../state/query/plan.ts";
 import { recordsKey } from "./collections.ts";
-import { integerProblem, ShapeError, textProblem } from "../../raft/common/encoding/fields.ts";
-import type { Fields, ListLimits, Shape } from "../../raft/common/encoding/shape.ts";
+import { integerProblem, ShapeError, type TextLimits, textProblem } from "../../raft/common/encoding/fields.ts";
+import type { Fields } from "../../raft/common/encoding/shape.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
-/** Reads a page of the records that a plan selects, or counts them. The answer is "found" or "noIndex". */
+/** Reads a page of the records that a plan selects, or counts them. The answer is "found", "noIndex" or "unfinished". */
 export interface FindQuery {
   readonly kind: "find";
   /** `NAME/`. */
   readonly key: string;
-  readonly plan: Plan;
+  /** See {@link formatPlan}. */
+  readonly plan: string;
+  /** If true, records expire only by the time of the log, as a watch sees it, and never by a node's clock. */
+  readonly atLogTime: boolean;
+  /** After "unfinished", the query is repeated as a long poll, in the stage "long", or "longStale" for a stale read. */
+  readonly stage: typeof stages[number];
 }
+
+const stages = ["first", "long", "longStale"] as const;
+const planText: TextLimits = { name: "the query as JSON", min: 0, max: maxQueryBytes };
 
 /** Returns a plan as JSON. Equal plans have the same text. */
 export function formatPlan({ index, prefixes, from, to, where, select, reverse, after, limit }: Plan): string {
@@ -96,44 +105,35 @@ export function planSizeProblem(plan: Plan, text: string = formatPlan(plan)): st
   if (where.length > maxQueryConditions) {
     return `where has ${where.length} conditions; use at most ${maxQueryConditions}`;
   }
-  return textProblem(text, { name: "the query as JSON", min: 0, max: maxQueryBytes });
+  return textProblem(text, planText);
 }
 
-function checkSize(plan: Plan, text: string): void {
+/** The fields of a query are visited several times in a row, and then it is answered. */
+let lastParsed: { readonly text: string; readonly plan: Plan } | undefined;
+
+/** Throws a `ShapeError` unless the text is a plan. No part is ignored, since a later release may have added it. */
+export function parsePlan(text: string): Plan {
+  if (text === lastParsed?.text) return lastParsed.plan;
+  const parsed = parseJson(text);
+  if (!isObject(parsed)) throw new ShapeError("the plan is no JSON object; see kv/protocol.ts");
+  const wrong = Object.keys(parsed).find((name) => !Object.hasOwn(checks, name)) ??
+    Object.entries(checks).find(([name, check]) => !check(parsed[name], parsed))?.[0];
+  if (wrong !== undefined) {
+    throw new ShapeError(`the plan's ${quote(wrong)} is unknown or malformed; see kv/protocol.ts`);
+  }
+  const plan = parsed as unknown as Plan;
   const problem = planSizeProblem(plan, text);
   if (problem !== null) throw new ShapeError(problem);
+  lastParsed = { text, plan };
+  return plan;
 }
-
-/** A node never ignores a part of a plan, which a later release may have added. */
-function parsePlan(text: string): Plan {
-  const plan = parseJson(text);
-  if (!isObject(plan)) throw new ShapeError("the plan is no JSON object; see kv/protocol.ts");
-  const wrong = Object.keys(plan).find((name) => !Object.hasOwn(checks, name)) ??
-    Object.entries(checks).find(([name, check]) => !check(plan[name], plan))?.[0];
-  if (wrong === undefined) return plan as unknown as Plan;
-  throw new ShapeError(`the plan's ${JSON.stringify(wrong.slice(0, 40))} is unknown or malformed; see kv/protocol.ts`);
-}
-
-const planShape: Shape<Plan> = {
-  write(to, plan) {
-    const text = formatPlan(plan);
-    checkSize(plan, text);
-    to.text(text);
-  },
-  read(from) {
-    const text = from.text();
-    const plan = parsePlan(text);
-    checkSize(plan, text);
-    return plan;
-  },
-};
-
-const onePlan: ListLimits = { name: "the list of plans", item: "plan", max: 1 };
 
 /** Visits the fields of a {@link FindQuery}. */
 export function findFields(io: Fields, it: FindQuery): FindQuery {
   const key = recordsKey(io, it.key);
-  const plans = io.list([it.plan], planShape, onePlan);
-  if (plans.length === 0) throw new ShapeError("the list of plans is empty; give one");
-  return { kind: "find", key, plan: plans[0] as Plan };
+  const plan = io.text(it.plan, planText);
+  // It is undefined while the fields are only counted.
+  if (plan !== undefined) parsePlan(plan);
+  const atLogTime = io.boolean(it.atLogTime, "atLogTime");
+  return { kind: "find", key, plan, atLogTime, stage: io.choice(it.stage, stages, "stage") };
 }

@@ -7,6 +7,7 @@ import type { ReadableKeys } from "../state/live_keys.ts";
 import type { WatchHistory } from "../state/watches.ts";
 import type { KvAnswer, RangeAnswer } from "./answers.ts";
 import type { Described, KvState } from "./operation.ts";
+import type { FindQuery } from "./plans.ts";
 import type { Definition } from "../../raft/common/encoding/shape.ts";
 
 /** The state that queries read. */
@@ -28,6 +29,8 @@ export interface ReadableState extends KvState {
    * The current time for keys with a TTL. It follows the wall clock, if the cluster version lets TTLs count downtime.
    */
   readonly ttlNowMs: number;
+  /** Answers a `find`. The machine supplies it, because clients load the definitions of all queries. */
+  readonly find: (state: ReadableState, query: FindQuery) => KvAnswer;
 }
 
 /** Allows `Choice` only for a query that has a prefix. */

@@ -13,7 +13,7 @@ import { endOfPrefix } from "../../values.ts";
  * folder, only one key is yielded, however many it has.
  */
 export function* childrenOf(
-  { entries }: ReadableKeys,
+  { entries }: Pick<ReadableKeys, "entries">,
   records: string,
   from: string,
   until: string,

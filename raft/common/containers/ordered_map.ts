@@ -29,6 +29,17 @@ export interface SinglePass<Item> extends Iterable<readonly [key: string, value:
   readonly size: number;
 }
 
+/** A range of an {@link OrderedMap} at one point in time, which can be read in any order until it is released. */
+export interface PinnedView<Item> {
+  /** They may include a few keys around the range. */
+  readonly entries: OrderedMapView<Item>;
+  /**
+   * Unpins up to `count` leaves, and returns whether more are left. The entries must not be read after the first call.
+   * Unless `settles` is false, the leaves also do the work that they have deferred.
+   */
+  release(count: number, settles?: boolean): boolean;
+}
+
 /** Maximum width of a branch. The *width* of a node is its number of children, or of keys if it is a leaf. */
 const maxBranchWidth = 64;
 
@@ -159,6 +170,32 @@ export class OrderedMap<Item> {
     const entries = drain(unread, from, until);
     abandonedPasses.register(entries, unread);
     return { size, [Symbol.iterator]: () => entries };
+  }
+
+  /** Like {@link singlePass}, for lookups and ranges. It keeps all its values until it is released. */
+  pinnedView(from: string, until: string | undefined): PinnedView<Item> {
+    const entries = this.copy();
+    entries.#root = entries.#clipped(this.#root, from, until);
+    const pinned: Leaf<Item>[] = [];
+    pinLeaves(entries.#root, "", undefined, pinned);
+    const release = (count: number, settles = true): boolean => {
+      for (const leaf of pinned.splice(Math.max(0, pinned.length - count))) {
+        leaf.unpin();
+        if (settles) leaf.settle();
+      }
+      return pinned.length > 0;
+    };
+    return { entries, release };
+  }
+
+  /** Returns a tree of only those leaves that overlap a range, so that no search can reach another. */
+  #clipped(node: Node<Item>, from: string, until: string | undefined): Node<Item> {
+    if (node.isLeaf || (from === "" && until === undefined)) return node;
+    const first = upperBound(node.separators, from);
+    const last = until === undefined ? node.separators.length : upperBound(node.separators, until);
+    const children = node.children.slice(first, last + 1)
+      .map((child, at) => this.#clipped(child, at === 0 ? from : "", first + at === last ? until : undefined));
+    return this.#newBranch(node.separators.slice(first, last), children);
   }
 
   /** Returns a copy of the map in O(1) time. Later writes to either map copy the nodes that they change. */

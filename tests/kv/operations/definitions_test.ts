@@ -204,8 +204,8 @@ Deno.test("queries: the scope fits the fields, and the ShardClerk can route ever
 
 Deno.test("queries: only exports and sizes may report expired keys", () => {
   for (const { kind, expiresWith, query } of sampleQueries()) {
-    // Index entries and the table of collections are in the store; `tests/kv/state/collections` checks their expiry.
-    if (["rangeWithTtls", "sizes", "records", "collections"].includes(kind)) continue;
+    // Index entries and the table of collections are in the store; `tests/kv/state/` checks their expiry.
+    if (["rangeWithTtls", "sizes", "records", "find", "collections"].includes(kind)) continue;
     const read = new Set();
     const state = new Proxy(new KvMachine().state, {
       get(target, name) {

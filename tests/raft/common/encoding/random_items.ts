@@ -21,10 +21,16 @@ import type { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
 
 const letters = [..."abc01\0\u00e4\u6c34\ufffd\uffff\u{1f600}"];
 
+/** The text of a valid plan of a query. */
+export const samplePlan =
+  '{"index":"","prefixes":[""],"from":"","to":null,"select":["b"],"reverse":false,"after":null,' +
+  '"limit":5,"where":[{"path":"a","operator":"lt","values":[1e999]}]}';
+
 /** Values for the fields that have a syntax, by their names. */
 const samples: Record<string, readonly string[]> = {
   "the collection": ["a/", "a/\u6c34/"],
   "the indexes": ["[]", '[{"fields":["a","b[]"],"unique":true}]'],
+  "the query as JSON": [samplePlan],
 };
 
 /** Writes a random value for each visited field: usually a short one, occasionally one at its limit. */

@@ -1,0 +1,197 @@
+/**
+ * Answers the query `find`.
+ *
+ * An ordinary read runs one slice of a `Scan`. If that is not enough, the answer is "unfinished", and the client repeats
+ * the query as a long poll, which holds up no other reply. That runs all slices, one in each turn of the event loop, on
+ * a pinned view of the collection. So its answer is that of one log index, and writes neither wait for it nor know of it.
+ *
+ * @module
+ */
+import { maxWaitingScans } from "../limits.ts";
+import type { KvAnswer } from "../operations/answers.ts";
+import { type FindQuery, parsePlan } from "../operations/plans.ts";
+import type { ReadableState } from "../operations/query.ts";
+import { Scan } from "../state/query/scan.ts";
+import { type PinnedSource, pinnedSourceOf, sourceOf } from "../state/query/source.ts";
+import { Pacer } from "../../raft/common/async/pacer.ts";
+import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
+import type { Clock } from "../../raft/common/ports/clock.ts";
+import type { Waiter } from "../../raft/rsm/service/served_machine.ts";
+import { type LongPoll, LongPolls } from "../../raft/rsm/service/server/long_polls.ts";
+
+const thresholds = defineThresholds("kvScans", {
+  /** Maximum number of scans that have a view. Each keeps the records alive that are overwritten while it runs. */
+  running: { normal: 16, tiny: 1 },
+  /** The number of a view's leaves that count as one slice when they are released, which may repack them. */
+  releasedLeaves: { normal: 512, tiny: 4 },
+});
+
+/** Answers a query that is sent as an ordinary read. */
+export function findAtOnce(state: ReadableState, query: FindQuery): KvAnswer {
+  const { key, stage } = query;
+  const plan = parsePlan(query.plan);
+  const { expiredByMs } = state.live;
+  const source = sourceOf(state, key, plan.index, expiredByMs);
+  if (source === null) return { kind: "noIndex" };
+  const scan = stage === "first" ? new Scan(source, plan) : null;
+  const result = scan?.runSlice() ?? null;
+  const sliceShare = scan?.sliceShare ?? 0;
+  if (result === null) return { kind: "unfinished", sliceShare, expiredByMs };
+  return { kind: "found", ...result, index: state.history.index, sliceShare };
+}
+
+/** Does a part of a job. Returns its share of a turn's work, or null if the job has ended. */
+type Job = () => number | null;
+
+/** Lets the scans of a node take turns, also those of different shards. */
+export class ScanQueue {
+  readonly #pacer: Pacer;
+  readonly #running = new Set<Job>();
+  readonly #queued = new Set<Job>();
+
+  constructor(clock: Clock) {
+    this.#pacer = new Pacer(clock, () => 1);
+  }
+
+  /** Runs a job until it ends, or is removed. */
+  add(job: Job): void {
+    this.#queued.add(job);
+    this.#startQueued();
+  }
+
+  /** Drops a job. */
+  remove(job: Job): void {
+    this.#queued.delete(job);
+    this.#running.delete(job);
+    // No timer outlives the jobs.
+    if (this.#running.size + this.#queued.size === 0) this.#pacer.reset();
+    else queueMicrotask(() => this.#startQueued());
+  }
+
+  #startQueued(): void {
+    for (const job of this.#queued) {
+      if (this.#running.size >= thresholds.running) return;
+      this.#queued.delete(job);
+      this.#running.add(job);
+      this.#pacer.run(() => this.#step(job));
+    }
+  }
+
+  #step(job: Job): boolean {
+    const share = this.#running.has(job) ? job() : null;
+    if (share === null) this.remove(job);
+    else this.#pacer.charge(share);
+    return share !== null;
+  }
+}
+
+/** The long polls for `find` of one store or shard. */
+export class WaitingScans {
+  readonly #state: ReadableState;
+  readonly #queue: ScanQueue;
+  readonly #polls: LongPolls;
+  /** Ends each job at once. A job outlives its poll while it releases its view. */
+  readonly #aborts = new Set<() => void>();
+
+  constructor(state: ReadableState, clock: Clock, queue: ScanQueue = new ScanQueue(clock)) {
+    this.#state = state;
+    this.#queue = queue;
+    this.#polls = new LongPolls(clock, () => maxWaitingScans);
+  }
+
+  /** See `Waiting.wait`. The answer is "unfinished" if the time runs out. */
+  wait(query: FindQuery, waiter: Waiter<KvAnswer>, current: KvAnswer = { kind: "unfinished" }): boolean {
+    if (!("kind" in current) || current.kind !== "unfinished") {
+      waiter.answer(current);
+      return true;
+    }
+    const scan = new PinnedScan(this.#state, query, current.expiredByMs);
+    let answer: KvAnswer | null = null;
+    let isHeld = true;
+    const poll: LongPoll = {
+      ...waiter,
+      release: () => isHeld = false,
+      answer: (isClosing) => waiter.answer(isClosing ? null : answer ?? { kind: "unfinished" }),
+    };
+    const job: Job = () => {
+      if (isHeld && !waiter.isWanted()) this.#polls.answer(poll, true);
+      if (isHeld) {
+        answer = scan.runSlice();
+        if (answer !== null) this.#polls.answer(poll);
+        return scan.sliceShare;
+      }
+      if (scan.release(thresholds.releasedLeaves)) return 1;
+      this.#aborts.delete(abort);
+      return null;
+    };
+    const abort = (): void => {
+      this.#aborts.delete(abort);
+      this.#queue.remove(job);
+      scan.abandon();
+    };
+    if (!this.#polls.hold(poll)) return false;
+    this.#aborts.add(abort);
+    this.#queue.add(job);
+    return true;
+  }
+
+  /** Ends all scans, because the state is replaced or no longer served. Their clients try again. */
+  close(): void {
+    this.#polls.close();
+    for (const abort of this.#aborts) abort();
+  }
+}
+
+/** A scan of the state as it is at the first slice. */
+class PinnedScan {
+  readonly #state: ReadableState;
+  readonly #query: FindQuery;
+  readonly #expiredByMs: number;
+  #views: PinnedSource["views"] = [];
+  #scan: Scan | null = null;
+  #index = 0;
+  /** The work of the last slice, as a share of a full one. */
+  sliceShare = 0;
+
+  /** `expiredByMs` is later than the log's time if the read goes by the clock. */
+  constructor(state: ReadableState, query: FindQuery, expiredByMs = 0) {
+    this.#state = state;
+    this.#query = query;
+    this.#expiredByMs = expiredByMs;
+  }
+
+  /** Returns null if there are more. */
+  runSlice(): KvAnswer | null {
+    if (this.#scan === null) return this.#pin();
+    const result = this.#scan.runSlice();
+    this.sliceShare = this.#scan.sliceShare;
+    return result === null ? null : { kind: "found", ...result, index: this.#index };
+  }
+
+  /** Releases this many leaves of each view. Returns whether more are left. */
+  release(leaves: number): boolean {
+    return this.#views.filter((view) => view.release(leaves)).length > 0;
+  }
+
+  /** Releases everything, and leaves any repacking to later writes. */
+  abandon(): void {
+    for (const view of this.#views) view.release(Infinity, false);
+  }
+
+  #pin(): KvAnswer | null {
+    const state = this.#state;
+    const { key } = this.#query;
+    const plan = parsePlan(this.#query.plan);
+    const expiredByMs = Math.max(this.#expiredByMs, state.live.expiredByMs ?? 0);
+    const source = pinnedSourceOf(state, key, plan.index, expiredByMs === 0 ? undefined : expiredByMs);
+    if (source === null) return { kind: "noIndex" };
+    this.#views = source.views;
+    this.#index = state.history.index;
+    this.#scan = new Scan(source, plan);
+    this.sliceShare = source.records.size / keysPinnedPerSlice;
+    return null;
+  }
+}
+
+/** Pinning about this many records takes as long as a slice. */
+const keysPinnedPerSlice = 500_000;

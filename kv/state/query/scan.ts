@@ -1,0 +1,126 @@
+/**
+ * Executes a plan on a node, in slices of bounded work. A limit on work never changes the result: the caller either
+ * runs all slices on a source that does not change, or drops the scan.
+ *
+ * @module
+ */
+import { costs, Matcher } from "./matcher.ts";
+import { type KeyRange, MergedRanges, RangeCursor, rangesOf } from "./merge.ts";
+import { exceedsPage, pageBytesOf } from "./page_size.ts";
+import { type Plan, type Position, PreparedPlan } from "./plan.ts";
+import type { Source } from "./source.ts";
+import type { Value } from "../../values.ts";
+import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
+import { countWork } from "../../../raft/common/hooks/work.ts";
+
+const thresholds = defineThresholds("kvScan", {
+  /** The work of a slice, which takes 5 to 10 ms; see `costs`. */
+  sliceWork: { normal: 16_000, tiny: 24 },
+});
+
+/** A record that a query has found. */
+export interface FoundRecord {
+  readonly id: string;
+  /** Its position is `order + id`. */
+  readonly order: string;
+  readonly version: number;
+  /** Its JSON. With `select`, that has only the selected fields other than `id`. */
+  readonly value: Value;
+}
+
+/** The result of a plan. */
+export interface ScanResult {
+  /** None for a count. */
+  readonly records: readonly FoundRecord[];
+  /** The position of the last record if more follow; otherwise null. */
+  readonly cursor: Position | null;
+  /** The number of records that were counted or returned. */
+  readonly count: number;
+}
+
+/** One run of a plan. */
+export class Scan {
+  /** The work of the last slice, as a share of a full one. */
+  sliceShare = 0;
+  readonly #source: Source;
+  readonly #prepared: PreparedPlan;
+  readonly #matcher: Matcher;
+  readonly #slices: Generator<void, ScanResult>;
+  #sliceEnd = 0;
+
+  constructor(source: Source, plan: Plan) {
+    this.#source = source;
+    // A count is the same in both directions, and cheaper forward.
+    this.#prepared = new PreparedPlan(plan.limit === 0 && plan.after === null ? { ...plan, reverse: false } : plan);
+    this.#matcher = new Matcher(source, this.#prepared);
+    this.#slices = this.#run();
+  }
+
+  /** Runs the next slice. Returns null if there are more. */
+  runSlice(): ScanResult | null {
+    const before = this.#matcher.spent;
+    this.#sliceEnd = before + thresholds.sliceWork;
+    const next = this.#slices.next();
+    const spent = this.#matcher.spent - before;
+    this.sliceShare = spent / thresholds.sliceWork;
+    countWork(Math.ceil(spent / costs.lookup));
+    return next.done ? next.value : null;
+  }
+
+  *#run(): Generator<void, ScanResult> {
+    const matcher = this.#matcher;
+    const ranges = rangesOf(this.#source, this.#prepared).filter(({ from, until }) => from < until);
+    if (this.#prepared.plan.limit === 0) {
+      const count = ranges.reduce((sum, { from, until }) => sum + this.#source.entries.count(from, until), 0);
+      matcher.spent += 2 * costs.lookup * ranges.length;
+      if (this.#hasOneEntryPerRecord(ranges) && matcher.matchesAll) return { records: [], cursor: null, count };
+      // A first slice that cannot finish may be dropped, so it should do nothing.
+      if (count * matcher.entryCost > thresholds.sliceWork) yield;
+    }
+    const cursors = ranges.map((range) => new RangeCursor(this.#source, this.#prepared, range));
+    matcher.spent += costs.lookup * ranges.length;
+    return yield* this.#walk(new MergedRanges(this.#prepared, cursors.filter((cursor) => cursor.advance())));
+  }
+
+  /** Whether each key of the ranges stands for a record of its own. */
+  #hasOneEntryPerRecord(ranges: readonly KeyRange[]): boolean {
+    const { index } = this.#source;
+    if (index === undefined || this.#prepared.plan.after !== null) return false;
+    return ranges.length <= 1 || index.paths.every(({ isArray }) => !isArray);
+  }
+
+  *#walk(merged: MergedRanges): Generator<void, ScanResult> {
+    const prepared = this.#prepared;
+    const { limit, prefixes } = prepared.plan;
+    const matcher = this.#matcher;
+    const entryCost = costs.entry * (1 + Math.log2(prefixes.length) / 4);
+    const records: FoundRecord[] = [];
+    let count = 0;
+    let bytes = 0;
+    let previous: Position | null = null;
+    let cursor: Position | null = null;
+    for (let at = merged.current; at !== undefined; merged.advance(), at = merged.current) {
+      if (matcher.spent >= this.#sliceEnd) yield;
+      matcher.spent += entryCost;
+      const { id, position } = at;
+      // A record that is in several ranges has the same position in each.
+      const isRepeated = position === previous;
+      previous = position;
+      if (id === "" || isRepeated || !prepared.isBehindAfter(position) || !matcher.matches(at)) continue;
+      if (limit === 0) {
+        count++;
+        continue;
+      }
+      if (count === limit) return { records, cursor, count };
+      const record = matcher.recordAt(at);
+      if (record === undefined) continue;
+      const value = matcher.project(record);
+      bytes += pageBytesOf(position, value);
+      if (count > 0 && exceedsPage(bytes)) return { records, cursor, count };
+      records.push({ id, order: position.slice(0, -id.length), version: record.version, value });
+      cursor = position;
+      count++;
+    }
+    return { records, cursor: null, count };
+  }
+}
