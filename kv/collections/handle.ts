@@ -72,6 +72,11 @@ export class Handle {
     return needed.map(({ spec }) => countGuard({ key: this.records, index: spec, from: "", to: "" }, 0));
   }
 
+  /** Returns the index of a plan. */
+  indexWith(spec: string): Index {
+    return this.indexes.find((index) => index.spec === spec) ?? byId;
+  }
+
   idOf(key: string): string {
     return key.slice(this.records.length);
   }

@@ -23,7 +23,7 @@ export function entriesIn(index: Index, id: string, json: Value | null): readonl
 }
 
 /** A record's place in an index: the key of its entry, and its id. */
-export interface Position {
+interface OwnEntry {
   readonly at: string;
   readonly id: string;
 }
@@ -44,7 +44,7 @@ class Entries {
     }
   }
 
-  within(range: Range): Position[] {
+  within(range: Range): OwnEntry[] {
     // A transaction may look up thousands of unique values.
     const keys = range.to === `${range.from}\0` ? [range.from] : [...this.#ids.keys()];
     return keys.filter((at) => contains(range, at)).flatMap((at) =>

@@ -1,8 +1,5 @@
 /**
- * The reads within a transaction: what the store has, changed by the transaction's own writes.
- *
- * A page is guarded by the versions of its records, and by the number of entries in the range that it has covered. If
- * both hold at the commit, the range has those records and no others.
+ * The reads of single records and unique values within a transaction: what the store has, changed by its own writes.
  *
  * @module
  */
@@ -10,12 +7,11 @@ import type { Attempt } from "./attempt.ts";
 import { ensureIndexes, loadState } from "./builder.ts";
 import { invalid } from "./errors.ts";
 import { type Handle, type Index, indexOf } from "./handle.ts";
-import { entriesIn, type Position } from "./own_writes.ts";
-import { find, type Found, runQuery } from "./queries.ts";
-import { allIds, contains, type Range, rangeAt, upTo } from "./ranges.ts";
+import { entriesIn } from "./own_writes.ts";
+import { find, type Found } from "./queries.ts";
+import { type Range, rangeAt } from "./ranges.ts";
 import { taken } from "./requests.ts";
 import { ClerkError, type Value } from "../client/mod.ts";
-import { maxPageKeys } from "../limits.ts";
 import { findIndex } from "../state/collections/catalog.ts";
 import { specOf } from "../state/collections/index_keys.ts";
 import { labelOf, longIntegerProblem } from "../state/collections/refusals.ts";
@@ -29,70 +25,6 @@ export function getInTx(tx: Attempt, handle: Handle, id: string): Promise<Value 
     const own = tx.writesIn(handle).byId.get(id);
     return own === undefined ? stored : own.next;
   }, true);
-}
-
-/**
- * Until the commit, several records may have one key of a unique index. A page that ends among them has the cursor
- * `KEY/ID`, which sorts as they do. Such a key ends with "#", and no key contains "#/".
- */
-const tiedCursorOf = ({ at, id }: Position): string => `${at}/${id}`;
-
-/** Returns the key among whose records a range begins, or null. */
-function tiedKeyOf({ index, from, to, reverse }: Range): string | null {
-  const start = (reverse ? to : from) ?? "";
-  return index.unique && start.includes("#/") ? start.slice(0, start.indexOf("#/") + 1) : null;
-}
-
-export function findInTx(tx: Attempt, handle: Handle, asked: Range): Promise<Found> {
-  const tiedKey = tiedKeyOf(asked);
-  const range = tiedKey === null || asked.reverse ? asked : { ...asked, from: tiedKey };
-  const reading = runQuery(tx.call, handle, range);
-  reading.catch(() => {});
-  return tx.inTurn(async () => {
-    let found = await reading;
-    const { removed, added } = tx.writesIn(handle).overlayOf(range.index);
-    const removedCount = removed.within(range).length;
-    if (range.limit === 0) {
-      tx.counted(handle, found.isVacant ? allIds : range, found.count);
-      return { ...found, count: found.count - removedCount + added.within(range).length };
-    }
-    if (removedCount > 0 && found.cursor !== null) {
-      found = await find(tx.call, handle, { ...range, limit: Math.min(range.limit + removedCount, maxPageKeys) });
-    }
-    const covered = upTo(range, found.cursor);
-    tx.counted(handle, found.isVacant ? allIds : covered, found.entries.length);
-    for (const entry of found.entries) tx.saw(entry.key, entry);
-    if (tiedKey === null && tx.writesIn(handle).byId.size === 0) return found;
-    const rows = rowsOf(tx, handle, covered, found);
-    return pageOf(rows.filter((row) => row.at !== tiedKey || contains(asked, tiedCursorOf(row))), range, found.cursor);
-  }, true);
-}
-
-type Row = Position & Found["entries"][number];
-
-/** Returns the records in a page's range, as the transaction has changed them. */
-function rowsOf(tx: Attempt, handle: Handle, covered: Range, found: Found): Row[] {
-  const { index } = covered;
-  const writes = tx.writesIn(handle);
-  const rows = writes.overlayOf(index).added.within(covered).map(({ at, id }) => (
-    { at, id, key: handle.records + id, value: writes.byId.get(id)?.next as Value, version: 0 }
-  ));
-  for (const entry of found.entries) {
-    const id = handle.idOf(entry.key);
-    const at = entriesIn(index, id, entry.value).find(({ key }) => contains(covered, key))?.key;
-    if (at !== undefined && !writes.byId.has(id)) rows.push({ ...entry, at, id });
-  }
-  return rows;
-}
-
-/** `end` is the cursor that follows all rows. */
-function pageOf(rows: Row[], { limit, reverse }: Range, end: string | null): Found {
-  const precedes = (one: Row, other: Row): boolean => one.at === other.at ? one.id < other.id : one.at < other.at;
-  rows.sort((one, other) => precedes(one, other) === reverse ? 1 : -1);
-  const last = rows[limit - 1];
-  const next = rows[limit];
-  if (last === undefined || next === undefined) return { entries: rows, cursor: end, count: 0 };
-  return { entries: rows.slice(0, limit), cursor: last.at === next.at ? tiedCursorOf(last) : last.at, count: 0 };
 }
 
 /** A unique value of the record whose JSON is `next`, and the store's record with that value, if any. */

@@ -3,7 +3,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { coreOf } from "../../../kv/client/core.ts";
 import { Handle, indexOf } from "../../../kv/collections/handle.ts";
 import { collection, typed } from "../../../kv/collections/mod.ts";
-import { pagesOf as boundPages } from "../../../kv/collections/ranges.ts";
+import { pagesOf as boundPages } from "../../../kv/collections/plans.ts";
 import { KvServer } from "../../../mod.ts";
 import { slow } from "../../support/slow.ts";
 import { assertBetween, numbers } from "../client/queue/world.ts";
@@ -58,8 +58,8 @@ test("no cursor, and no missing value, leaves its tenant", async (users, { clerk
   const whole = { index: "byTeam", equals: ["red"], from: 2, to: 3 };
   for (const position of ["", "\0", "users/", "~~~"]) {
     for (const reverse of [false, true]) {
-      const { range, cursorAfter } = boundPages(new Handle(clerk, name, typed(), [byTeam]), { ...whole, reverse }, 1);
-      const { records } = await users.list({ ...whole, reverse, cursor: cursorAfter(range.prefix + position) });
+      const { cursorAfter } = boundPages(new Handle(clerk, name, typed(), [byTeam]), { ...whole, reverse }, 1);
+      const { records } = await users.list({ ...whole, reverse, cursor: cursorAfter(position) });
       assertEquals(records.filter(({ email }) => email !== "red2"), []);
     }
   }

@@ -49,6 +49,40 @@ Deno.test("collections: the types admit each right call", async () => {
   collection(clerk, "trees", { schema: typed<Tree>(), indexes: { up: ["parent.name"] } });
 });
 
+Deno.test("collections: the types admit each right filter, and a selection narrows them", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const users = open(clerk);
+  const ada = await users.insert({ id: "a", email: "a", team: "red", age: 1, tags: ["x", "y"] });
+  const query = {
+    index: "byTeam",
+    equals: [{ in: ["red", "blue"] }],
+    reverse: true,
+    limit: 50,
+    where: { email: "a", tags: { hasEvery: ["x", "y"] }, age: { gte: 1, not: 2 }, "home.city": null, id: { lt: "b" } },
+    select: ["email", "age"],
+  } as const;
+  const { records } = await users.list(query);
+  records satisfies { id: string; email: string; age?: number }[];
+  // @ts-expect-error It is not selected.
+  assertEquals(records[0]?.team, undefined);
+  assertEquals(records, [{ id: "a", email: "a", age: 1 }]);
+  assertEquals((await users.list({ ...query, after: records[0] })).records, []);
+  for await (const user of users.scan({ select: ["team"] })) user satisfies { id: string; team: "red" | "blue" };
+  (await users.list({ where: { isAdmin: false }, after: ada })).records satisfies User[];
+  // @ts-expect-error Only the id is selected.
+  assertEquals((await users.list({ select: [] })).records[0]?.email, undefined);
+  const email = new URLSearchParams().get("email");
+  const counts = [
+    await users.count({ where: { ...email && { email }, team: { not: { in: ["blue"] } } } }),
+    await users.count({ index: "byTag", from: "x", where: { email: { startsWith: "a" }, tags: { has: "y" } } }),
+    await users.count({ index: "byTag", equals: [{ in: ["x", "y"] }, false] }),
+    await collection(clerk, "users").count({ where: { tags: { has: "x" }, "a.b": null, age: { lt: 2 }, id: "a" } }),
+  ];
+  assertEquals(counts, [1, 1, 1, 1]);
+  (await collection(clerk, "users").list({ select: ["age"] })).records[0]?.age satisfies unknown;
+});
+
 /** It is only type checked. */
 export async function mistakes(clerk: Clerk): Promise<void> {
   const users = open(clerk);
@@ -85,8 +119,33 @@ export async function mistakes(clerk: Clerk): Promise<void> {
   await users.list({ index: "byTeam", equals: ["green"] });
   // @ts-expect-error The next field is a number.
   await users.list({ index: "byTeam", equals: ["red"], from: "a" });
-  // @ts-expect-error It would list a record once for each tag.
+  // @ts-expect-error It would miss the records without tags.
   await users.list({ index: "byTag" });
   // @ts-expect-error It needs an index.
   await users.list({ equals: ["red"] });
+  // @ts-expect-error No such team.
+  await users.list({ index: "byTeam", equals: [{ in: ["green"] }] });
+  // @ts-expect-error No such field.
+  await users.list({ where: { mail: "a" } });
+  const misspelled = { where: { email: "a", teem: "red" } } as const;
+  // @ts-expect-error No such field, although a variable may have further properties.
+  await users.list(misspelled);
+  // @ts-expect-error The same.
+  await users.count(misspelled);
+  // @ts-expect-error No such field.
+  await users.list({ select: ["email", "teem"] });
+  // @ts-expect-error It takes no path.
+  await users.list({ select: ["home.city"] });
+  // @ts-expect-error No such operator.
+  await users.list({ where: { email: { contains: "a" } } });
+  // @ts-expect-error The value has the wrong type.
+  await users.list({ where: { age: { lt: "1" } } });
+  // @ts-expect-error It is no string.
+  await users.list({ where: { age: { startsWith: "1" } } });
+  // @ts-expect-error It is no array.
+  await users.list({ where: { email: { has: "a" } } });
+  // @ts-expect-error An array needs has.
+  await users.list({ where: { tags: "x" } });
+  // @ts-expect-error It needs the id.
+  await users.list({ index: "byTeam", after: { team: "red" } });
 }

@@ -55,7 +55,7 @@ export const collectionMutants: readonly Mutant[] = [
   {
     name: "collection-transaction-trusts-a-count",
     origin: "the commit of a transaction checks its counts",
-    file: "kv/collections/tx_reads.ts",
+    file: "kv/collections/tx_queries.ts",
     find: "tx.counted(handle, found.isVacant ? allIds : range, found.count);",
     replace: "",
     whyItMatters: "a cap of three admits more",
@@ -64,8 +64,8 @@ export const collectionMutants: readonly Mutant[] = [
   {
     name: "collection-transaction-misses-a-new-record",
     origin: "the commit of a transaction checks the number of records in the range of each page",
-    file: "kv/collections/tx_reads.ts",
-    find: "tx.counted(handle, found.isVacant ? allIds : covered, found.entries.length);",
+    file: "kv/collections/tx_queries.ts",
+    find: "tx.counted(handle, found.isVacant ? allIds : covered, entries.length);",
     replace: "",
     whyItMatters: "a transaction commits although its list has grown",
     focus: "collections",
