@@ -225,12 +225,21 @@ export function decodeValue(part: string): IndexValue {
   if (part[0] === "s") return rest.includes("%") || rest.includes("\ud7ff") ? unescaped(rest) : rest;
   if (part[0] === "b") return rest === "1";
   if (part[0] !== "n") return null;
-  const digits = rest.padEnd(16, "0");
-  const high = parseInt(digits.slice(0, 8), 16);
-  const isNegative = high < 2 ** 31;
+  const high = wordAt(rest, 0);
+  const isNegative = high >= 0;
   float.setInt32(0, high ^ (isNegative ? -1 : 1 << 31));
-  float.setInt32(4, parseInt(digits.slice(8), 16) ^ (isNegative ? -1 : 0));
+  float.setInt32(4, wordAt(rest, 8) ^ (isNegative ? -1 : 0));
   return float.getFloat64(0);
+}
+
+/** Reads eight hexadecimal digits as a signed integer. Missing ones are zeros. `parseInt` is several times slower. */
+function wordAt(digits: string, start: number): number {
+  let word = 0;
+  for (let at = start; at < start + 8; at++) {
+    const unit = at < digits.length ? digits.charCodeAt(at) : 0x30;
+    word = word << 4 | unit - (unit < 0x61 ? 0x30 : 0x61 - 10);
+  }
+  return word;
 }
 
 /** Returns where the `count` values end that begin at `start` in a key. */

@@ -37,7 +37,8 @@ export function testOf({ operator, values }: Condition): Test {
     bound === null ? value === null : typeof value === typeof bound;
   switch (operator) {
     case "in":
-      return (value) => set.has(value);
+      // A set would hash each string.
+      return values.length === 1 ? (value) => value === bound : (value) => set.has(value);
     case "notIn":
       return (value) => !set.has(value);
     case "lt":

@@ -25,9 +25,9 @@ const thresholds = defineThresholds("kvMatcher", {
   seenIds: { normal: 100_000, tiny: 2 },
 });
 
-/** What the steps of a query cost, in units of about half a microsecond. */
+/** What the steps of a query cost, in units of about a quarter of a microsecond. */
 export const costs = {
-  entry: 1,
+  entry: 2,
   filter: 1 / 4,
   lookup: 4,
   record: 3,
@@ -164,12 +164,14 @@ export class Matcher {
   #read(at: RangeCursor, reader: MemberReader): JsonObject {
     const record = this.recordAt(at);
     if (record === undefined) return noFields;
-    this.spent += costs.record + costs.scannedByte * record.bytes;
-    return this.#source.isChecked ? reader.parse(storedOf(record)) : this.#parse(record) ?? noFields;
+    if (!this.#source.isChecked) return this.#parse(record) ?? noFields;
+    const doc = reader.parse(storedOf(record));
+    this.spent += costs.record + costs.scannedByte * reader.scannedLength;
+    return doc;
   }
 
   #parse(record: BorrowedEntry): JsonObject | null {
-    this.spent += costs.parsedByte * record.bytes;
+    this.spent += costs.record + costs.parsedByte * record.bytes;
     return isBinary(record) ? null : parseObject(valueOf(record));
   }
 }

@@ -24,18 +24,32 @@ const openBrace = 0x7b;
 const closeBrace = 0x7d;
 const maxAscii = 0x7f;
 
+/** A tail is tried only if it is less than this share of the object, since it may lack a name. */
+const maxTailShare = 1 / 2;
+/** By this many units, the values in a tail may be longer than those of the earlier object. */
+const tailSlack = 128;
+
 /** Finds the members with certain names. */
 export class MemberReader {
+  /** How much of the last object was read. */
+  scannedLength = 0;
   readonly #names: readonly string[];
+  /** Each name as JSON, with its colon. */
+  readonly #labels: readonly string[];
   readonly #places: ReadonlyMap<string, number>;
   /** The indexes of the names that have each length. */
   readonly #byLength: (number[] | undefined)[] = [];
   /** Where the value of each name starts and ends in the last text; a start of 0 means that it is missing. */
   readonly #starts: number[];
   readonly #ends: number[];
+  /** The length of a tail that had all names in an earlier object. The records of a collection are alike. */
+  #tailLength = Infinity;
+  /** The comma and the label with which the first of them began. */
+  #anchor = "";
 
   constructor(names: Iterable<string>) {
     this.#names = [...new Set(names)];
+    this.#labels = this.#names.map((name) => `${JSON.stringify(name)}:`);
     this.#places = new Map(this.#names.map((name, place) => [name, place]));
     for (const [name, place] of this.#places) (this.#byLength[name.length] ??= []).push(place);
     this.#starts = this.#names.map(() => 0);
@@ -44,7 +58,7 @@ export class MemberReader {
 
   /** Returns the members that the object has, parsed. */
   parse(json: JsonText): JsonObject {
-    const text = this.#scan(json);
+    const text = this.#find(json);
     const doc: JsonObject = {};
     for (let place = 0; place < this.#names.length; place++) {
       const start = this.#starts[place] as number;
@@ -59,21 +73,53 @@ export class MemberReader {
 
   /** Returns the JSON of an object with only those members, in the order of the names. Values keep their spelling. */
   pick(json: JsonText): string {
-    const text = this.#scan(json);
-    const members: string[] = [];
+    const text = this.#find(json);
+    let members = "";
     for (let place = 0; place < this.#names.length; place++) {
       const start = this.#starts[place] as number;
       if (start === 0) continue;
-      members.push(`${JSON.stringify(this.#names[place])}:${sliceOf(json, text, start, this.#ends[place] as number)}`);
+      if (members !== "") members += ",";
+      members += this.#labels[place] + sliceOf(json, text, start, this.#ends[place] as number);
     }
-    return `{${members.join(",")}}`;
+    return `{${members}}`;
   }
 
-  /** Notes where the values are. Of members with the same name, the last counts. Returns the scanned text. */
-  #scan(json: JsonText): string {
-    const text = typeof json === "string" ? json : decodeLatin1(json, 0, json.length);
-    this.#starts.fill(0);
-    let at = skipSpace(text, skipSpace(text, 0) + 1);
+  /**
+   * Notes where the values are in the returned text, which is the end of `json` or all of it. Of members with the same
+   * name, the last counts. So if a tail has all names, the rest need not be read.
+   */
+  #find(json: JsonText): string {
+    this.scannedLength = 0;
+    if (this.#tailLength < maxTailShare * json.length) {
+      const tail = textOf(json, json.length - this.#tailLength);
+      const separator = tail.indexOf(this.#anchor);
+      // The members of a nested object end earlier.
+      const isOutermost = separator >= 0 && this.#scan(json, tail, separator) === tail.length - 1;
+      if (isOutermost && !this.#starts.includes(0)) return tail;
+    }
+    const text = textOf(json, 0);
+    this.#scan(json, text, skipSpace(text, 0));
+    this.#noteTail(text);
+    return text;
+  }
+
+  /** Notes where the first wanted member was in a whole object. */
+  #noteTail(text: string): void {
+    let first = 0;
+    for (const [place, start] of this.#starts.entries()) if (start < (this.#starts[first] as number)) first = place;
+    const start = this.#starts[first] ?? 0;
+    const anchor = `,${this.#labels[first]}`;
+    this.#anchor = anchor;
+    // No closing quote is followed by a letter. So wherever such an anchor is found, a member begins.
+    const isUsable = start > 0 && /^\w/.test(this.#names[first] as string);
+    this.#tailLength = isUsable ? text.length - start + anchor.length + tailSlack : Infinity;
+  }
+
+  /** Reads the members after the brace or comma at `separator`. Returns where the closing brace is. */
+  #scan(json: JsonText, text: string, separator: number): number {
+    this.scannedLength += text.length;
+    for (let place = 0; place < this.#starts.length; place++) this.#starts[place] = 0;
+    let at = skipSpace(text, separator + 1);
     while (text.charCodeAt(at) === quote) {
       let nameEnd = at + 1;
       while (nameEnd < text.length && isPlain(text.charCodeAt(nameEnd))) nameEnd++;
@@ -93,7 +139,7 @@ export class MemberReader {
       if (text.charCodeAt(at) !== comma) break;
       at = skipSpace(text, at + 1);
     }
-    return text;
+    return at;
   }
 
   #placeOfPlain(text: string, start: number, end: number): number | undefined {
@@ -111,19 +157,26 @@ const maxCompared = 4;
 /** Whether a unit within a string stands for itself, also in UTF-8. */
 const isPlain = (unit: number): boolean => unit !== quote && unit !== backslash && unit <= maxAscii;
 
+function textOf(json: JsonText, start: number): string {
+  return typeof json === "string" ? json.slice(start) : decodeLatin1(json, start, json.length);
+}
+
+function isEscaped(text: string, at: number): boolean {
+  let before = at - 1;
+  while (before >= 0 && text.charCodeAt(before) === backslash) before--;
+  return (at - before) % 2 === 0;
+}
+
 function skipSpace(text: string, start: number): number {
   let at = start;
-  while (text.charCodeAt(at) <= space) at++;
+  while (at < text.length && text.charCodeAt(at) <= space) at++;
   return at;
 }
 
 /** `start` is at the opening quote. */
 function endOfString(text: string, start: number): number {
   for (let at = text.indexOf('"', start + 1); at >= 0; at = text.indexOf('"', at + 1)) {
-    let before = at - 1;
-    while (text.charCodeAt(before) === backslash) before--;
-    const isEscaped = (at - before) % 2 === 0;
-    if (!isEscaped) return at + 1;
+    if (!isEscaped(text, at)) return at + 1;
   }
   return text.length;
 }
@@ -145,9 +198,12 @@ function endOfValue(text: string, start: number): number {
 
 const notAscii = /[^\0-\x7f]/;
 
+/** `text` is the end of `json`, or all of it. */
 function sliceOf(json: JsonText, text: string, start: number, end: number): string {
   const slice = text.slice(start, end);
-  return typeof json === "string" || !notAscii.test(slice) ? slice : decodeUtf8(json.subarray(start, end));
+  if (typeof json === "string" || !notAscii.test(slice)) return slice;
+  const offset = json.length - text.length;
+  return decodeUtf8(json.subarray(offset + start, offset + end));
 }
 
 /** A string up to this length is checked for escapes here, which is faster than calling the parser. */

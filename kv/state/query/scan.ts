@@ -14,8 +14,8 @@ import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 import { countWork } from "../../../raft/common/hooks/work.ts";
 
 const thresholds = defineThresholds("kvScan", {
-  /** The work of a slice, which takes 5 to 10 ms; see `costs`. */
-  sliceWork: { normal: 16_000, tiny: 24 },
+  /** The work of a slice, which takes about 10 ms; see `costs`. */
+  sliceWork: { normal: 40_000, tiny: 24 },
 });
 
 /** A record that a query has found. */
@@ -70,23 +70,32 @@ export class Scan {
   *#run(): Generator<void, ScanResult> {
     const matcher = this.#matcher;
     const ranges = rangesOf(this.#source, this.#prepared).filter(({ from, until }) => from < until);
-    if (this.#prepared.plan.limit === 0) {
+    const isCount = this.#prepared.plan.limit === 0;
+    if (isCount) {
       const count = ranges.reduce((sum, { from, until }) => sum + this.#source.entries.count(from, until), 0);
       matcher.spent += 2 * costs.lookup * ranges.length;
-      if (this.#hasOneEntryPerRecord(ranges) && matcher.matchesAll) return { records: [], cursor: null, count };
+      if (this.#countsEachEntry(ranges)) return { records: [], cursor: null, count };
       // A first slice that cannot finish may be dropped, so it should do nothing.
       if (count * matcher.entryCost > thresholds.sliceWork) yield;
     }
     const cursors = ranges.map((range) => new RangeCursor(this.#source, this.#prepared, range));
     matcher.spent += costs.lookup * ranges.length;
-    return yield* this.#walk(new MergedRanges(this.#prepared, cursors.filter((cursor) => cursor.advance())));
+    const open = cursors.filter((cursor) => cursor.advance());
+    if (!isCount || this.#hasArray) return yield* this.#walk(new MergedRanges(this.#prepared, open));
+    // These ranges share no record, so their order does not matter.
+    let count = 0;
+    for (const cursor of open) count += (yield* this.#walk(new MergedRanges(this.#prepared, [cursor]))).count;
+    return { records: [], cursor: null, count };
   }
 
-  /** Whether each key of the ranges stands for a record of its own. */
-  #hasOneEntryPerRecord(ranges: readonly KeyRange[]): boolean {
-    const { index } = this.#source;
-    if (index === undefined || this.#prepared.plan.after !== null) return false;
-    return ranges.length <= 1 || index.paths.every(({ isArray }) => !isArray);
+  get #hasArray(): boolean {
+    return this.#source.index?.paths.some(({ isArray }) => isArray) ?? false;
+  }
+
+  /** Whether each key of the ranges stands for a selected record of its own. */
+  #countsEachEntry(ranges: readonly KeyRange[]): boolean {
+    if (this.#source.index === undefined || this.#prepared.plan.after !== null) return false;
+    return this.#matcher.matchesAll && (ranges.length <= 1 || !this.#hasArray);
   }
 
   *#walk(merged: MergedRanges): Generator<void, ScanResult> {
@@ -94,6 +103,7 @@ export class Scan {
     const { limit, prefixes } = prepared.plan;
     const matcher = this.#matcher;
     const entryCost = costs.entry * (1 + Math.log2(prefixes.length) / 4);
+    const mayRepeat = this.#hasArray;
     const records: FoundRecord[] = [];
     let count = 0;
     let bytes = 0;
@@ -104,7 +114,7 @@ export class Scan {
       matcher.spent += entryCost;
       const { id, position } = at;
       // A record that is in several ranges has the same position in each.
-      const isRepeated = position === previous;
+      const isRepeated = mayRepeat && position === previous;
       previous = position;
       if (id === "" || isRepeated || !prepared.isBehindAfter(position) || !matcher.matches(at)) continue;
       if (limit === 0) {

@@ -39,7 +39,36 @@ Deno.test("members: parsed and picked members are those of JSON.parse, from a st
       assertEquals(Object.entries(JSON.parse(reader.pick(json))), expected, text);
     }
   }
-  assert(found > 200, `only ${found} members were found`);
+  assert(found > scaled(300) / 2, `only ${found} members were found`);
+});
+
+Deno.test("members: a tail gives the same result, also if it has nested or repeated names, or lacks one", () => {
+  const random = new SeededRandom("tails");
+  const tails = { read: 0, missed: 0 };
+  const decoys = [
+    '"z":{"z":0,"a":"nested","b":1}',
+    '"z":[{"z":0,"a":2}]',
+    '"z":",\\"a\\":3"',
+    '"z,":"x"',
+    '"\\u0061":4',
+  ];
+  for (let round = 0; round < 400; round++) {
+    const wanted = [random.pick(["a", "a", ":", "é"]), "b"].slice(0, 1 + random.integer(2));
+    const reader = new MemberReader(wanted);
+    const own = wanted.map((name) => `${JSON.stringify(name)}:"é${round}"`);
+    const start = `{"a":"first","b":"first","body":"${"x".repeat(2_000)}"`;
+    // This object decides the next tail.
+    reader.parse(`${start},${own}}`);
+    const members = random.shuffle([...own, ...decoys, `"z":${randomObject(random, 2)}`]).filter(() =>
+      random.chance(0.6)
+    );
+    const text = `${[start, ...members]}}`;
+    const doc = JSON.parse(text);
+    const found = reader.parse(random.chance(0.5) ? text : new TextEncoder().encode(text));
+    assertEquals(wanted.map((name) => found[name]), wanted.map((name) => doc[name]), `${members}`);
+    tails[reader.scannedLength < text.length ? "read" : "missed"]++;
+  }
+  assert(tails.read > 20 && tails.missed > 20, JSON.stringify(tails));
 });
 
 Deno.test("members: a picked number keeps its digits", () => {

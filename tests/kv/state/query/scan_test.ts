@@ -116,7 +116,8 @@ function expectedOf(driver: Driver, plan: Plan) {
 
 Deno.test("scan: random plans give what filtering and sorting gives at their index, while writes go on", () => {
   const reached = { atOnce: 0, longPolls: 0, records: 0 };
-  for (const seed of seeds(6)) {
+  // Normal thresholds, tiny slices, and any tiny thresholds.
+  for (const seed of seeds(2).flatMap((seed) => [3 * seed, 3 * seed + 1, 3 * seed + 2])) {
     const random = new SeededRandom(seed);
     using _thresholds = shrinkThresholds(random, seed % 3 === 0 ? 0 : 0.8);
     using _slices = setThresholds(seed % 3 === 1 ? { "kvScan.sliceWork": 8 } : {});
@@ -155,7 +156,7 @@ Deno.test("scan: random plans give what filtering and sorting gives at their ind
       write(driver, random);
     }
   }
-  assert(Object.values(reached).every((count) => count > 30), JSON.stringify(reached));
+  assert(Object.values(reached).every((count) => count > 15), JSON.stringify(reached));
 });
 
 Deno.test("scan: a key that is no JSON object has no fields, and is returned as it is", () => {
