@@ -16,6 +16,7 @@ import { type PinnedSource, pinnedSourceOf, sourceOf } from "../state/query/sour
 import { Pacer } from "../../raft/common/async/pacer.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
+import { replyThresholds } from "../../raft/rsm/service/replies.ts";
 import type { Waiter } from "../../raft/rsm/service/served_machine.ts";
 import { type LongPoll, LongPolls } from "../../raft/rsm/service/server/long_polls.ts";
 
@@ -35,9 +36,9 @@ export function findAtOnce(state: ReadableState, query: FindQuery): KvAnswer {
   if (source === null) return { kind: "noIndex" };
   const scan = stage === "first" ? new Scan(source, plan) : null;
   const result = scan?.runSlice() ?? null;
-  const sliceShare = scan?.sliceShare ?? 0;
-  if (result === null) return { kind: "unfinished", sliceShare, expiredByMs };
-  return { kind: "found", ...result, index: state.history.index, sliceShare };
+  const workBytes = Math.ceil((scan?.sliceShare ?? 0) * replyThresholds.bytes);
+  if (result === null) return { kind: "unfinished", workBytes, expiredByMs };
+  return { kind: "found", ...result, index: state.history.index, workBytes };
 }
 
 /** Does a part of a job. Returns its share of a turn's work, or null if the job has ended. */
