@@ -8,17 +8,16 @@
 import { Clerk } from "../../../kv/client/clerk.ts";
 import { KvServer } from "../../../kv/kv_server.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
-import { internalChanges, ShardController } from "../../../kv/shards/client/controller.ts";
+import { ShardController } from "../../../kv/shards/client/controller.ts";
 import { controllerClusterName, shardOf } from "../../../kv/shards/config.ts";
 import { ShardServer } from "../../../kv/shards/server/server.ts";
 import type { Configuration } from "../../../raft/core/types.ts";
 import { MembersClient, type NodeOptions } from "../../../raft/mod.ts";
-import { presentedToken } from "../../../raft/rsm/service/tokens.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { SimulatedCluster } from "../../support/simulated_cluster.ts";
 import { Counters } from "../reports/counters.ts";
 import { settlesWithin } from "../checks/healing_context.ts";
-import { addToken } from "../operations/administration.ts";
+import { addShardToken, addToken } from "../operations/administration.ts";
 import type { Connection } from "../operations/client.ts";
 import { Violation } from "../checks/violation.ts";
 import type { CrossingsPlan } from "./plan.ts";
@@ -162,12 +161,8 @@ export class Store {
     if (!this.plan.isSharded) {
       return await addToken(this.cluster.addresses, this.#connection("operator", this.#adminToken), rights);
     }
-    // `ShardTokens` would generate a secret that differs between two runs of a seed.
-    const token = `${name}.secret`;
     await using controller = this.#controller();
-    await internalChanges.of(controller).changeTokens({ kind: "add", ...rights, hash: presentedToken(token).hash });
-    await controller.settled();
-    return token;
+    return await addShardToken(controller, rights);
   }
 
   #startServer(given: NodeOptions): Promise<KvServer | ShardServer> {

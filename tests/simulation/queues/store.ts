@@ -12,6 +12,7 @@ import { ShardServer } from "../../../kv/shards/server/server.ts";
 import type { NodeOptions } from "../../../raft/mod.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { SimulatedCluster } from "../../support/simulated_cluster.ts";
+import { addShardToken, addToken } from "../operations/administration.ts";
 
 export type AnyClerk = Clerk | ShardClerk;
 
@@ -24,7 +25,7 @@ export interface Clients {
 /** The name of the queue, and the hash tag of the keys that its jobs write. */
 export const queueName = "{q}";
 
-type StoreOptions = Pick<KvServerOptions, "quotaBytes" | "maxRaftState">;
+type StoreOptions = Pick<KvServerOptions, "quotaBytes" | "maxRaftState" | "nodeKey">;
 
 const shardCount = 2;
 const queueShard = shardOf("q", shardCount);
@@ -36,12 +37,13 @@ export class QueueStore {
   readonly olderServers = new Map<string, Pick<typeof KvServer, "start">>();
   /** The group that has the queue, or to which it is moving. */
   #group = 1;
+  #adminToken: string | undefined;
 
   constructor(
     simulation: Simulation,
     size: number,
     isSharded: boolean,
-    options: Pick<StoreOptions, "maxRaftState"> = {},
+    options: Pick<StoreOptions, "maxRaftState" | "nodeKey"> = {},
   ) {
     this.isSharded = isSharded;
     const kind = { start: (options: NodeOptions) => this.#startServer(options), connect: () => null };
@@ -79,6 +81,12 @@ export class QueueStore {
     return new clients.Clerk(this.cluster.addresses, options);
   }
 
+  /** Makes the store require tokens, and returns one that may read and write a prefix. Shards need a `nodeKey`. */
+  async tokenFor(name: string, prefix: string): Promise<string> {
+    this.#adminToken ??= await this.#addToken("admin", null);
+    return await this.#addToken(name, prefix);
+  }
+
   /** Returns the server that an app on `machine` embeds; null if the store is sharded. */
   embeddable(machine: string): KvServer | null {
     return this.isSharded ? null : this.cluster.server(machine) as KvServer;
@@ -99,7 +107,18 @@ export class QueueStore {
   #controller(): ShardController {
     const { network, clock, random } = this.cluster.platform("operator");
     const options = { network, clock, random, shardCount, hashTags: true, timeoutMs: Infinity };
-    return new ShardController(this.#controllers, options);
+    return new ShardController(this.#controllers, { ...options, token: this.#adminToken });
+  }
+
+  async #addToken(name: string, prefix: string | null): Promise<string> {
+    const rights = { name, read: true, write: true, admin: prefix === null, prefix };
+    if (this.isSharded) {
+      await using controller = this.#controller();
+      return await addShardToken(controller, rights);
+    }
+    const { network, clock, random } = this.cluster.platform("operator");
+    const connection = { network, clock, random, token: this.#adminToken, timeoutMs: Infinity };
+    return await addToken(this.cluster.addresses, connection, rights);
   }
 
   #startServer(options: NodeOptions): Promise<KvServer | ShardServer> {
