@@ -33,6 +33,9 @@ export const selectionKinds = {
 /** The kinds of the options that shape a page. */
 export const pageKinds = { select: "strings", after: "object", limit: "number", reverse: "boolean" } as const;
 
+/** The size of a page without a `limit`. */
+export const defaultLimit = 100;
+
 /** A program's query, whose options have the right kinds. */
 export interface GivenQuery extends Paging {
   readonly index?: unknown;
