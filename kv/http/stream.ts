@@ -1,6 +1,6 @@
 /**
- * The body of a response with server-sent events, which a watch feeds. `watch.ts` and `event_stream.ts` format the
- * events.
+ * The body of a response with server-sent events, which a watch or a live query feeds. `watch.ts` and
+ * `event_stream.ts` format the events.
  *
  * Invariants:
  * 1. **The client sets the pace.** The stream asks for an event only when the client has read the previous one. So it
@@ -18,7 +18,9 @@
 import { safeHeaders } from "./replies.ts";
 import type { Clerk } from "../client/clerk.ts";
 import { coreOf } from "../client/core.ts";
+import type { KeyCalls } from "../client/key_calls.ts";
 import type { CallOptions } from "../client/options.ts";
+import type { LiveReader } from "../client/watches/live_controls.ts";
 import { progressOf, type Watch, type WatchTarget } from "../client/watches/watch.ts";
 import type { ShardClerk } from "../shards/client/clerk.ts";
 import type { Timer } from "../../raft/common/ports/clock.ts";
@@ -38,8 +40,9 @@ export const streamHeaders = {
 
 const encoder = new TextEncoder();
 
-/** The watch that currently feeds a stream. */
+/** What currently feeds a stream: the reader of a live query, or a watch. */
 export interface Feed {
+  reader?: LiveReader;
   watch?: Watch;
   /** The first index that the watch reports; undefined until the client may resume from the watch's position. */
   startIndex?: number | undefined;
@@ -47,11 +50,11 @@ export interface Feed {
 
 /** What an {@link EventBody} sends, and when it ends. */
 export interface StreamSource {
-  readonly clerk: Clerk | ShardClerk;
+  readonly clerk: KeyCalls;
   /** The answer to the first read. */
   readonly opening: string;
   /** The further events. They must keep `feed` current, and stop waiting when `stop` is aborted. */
-  readonly events: AsyncGenerator<string, void>;
+  readonly events: AsyncGenerator<string | Uint8Array, void>;
   readonly feed: Feed;
   /** Aborting it ends the stream, and each end aborts it. */
   readonly stop: AbortController;
@@ -130,11 +133,11 @@ export class EventBody {
     else stop.abort();
   }
 
-  #send(text: string): void {
+  #send(event: string | Uint8Array): void {
     if (this.#controller === null) return;
     // The timer comes first, because `enqueue` may call `pull`.
     this.#awaitClient();
-    this.#controller.enqueue(encoder.encode(text));
+    this.#controller.enqueue(typeof event === "string" ? encoder.encode(event) : event);
   }
 
   #awaitClient(): void {
@@ -149,7 +152,7 @@ export class EventBody {
   /** A watch retries without limit. Ending the stream lets the client move to another node. */
   #checkCluster(startedMs: number): void {
     const { clerk: { clock }, feed, stop, timeoutMs, keepaliveMs, mustEnd } = this.#source;
-    const dueMs = feed.watch ? progressOf(feed.watch).dueMs : startedMs;
+    const dueMs = feed.watch ? progressOf(feed.watch).dueMs : feed.reader?.dueMs() ?? startedMs;
     const remainingMs = dueMs + timeoutMs - clock.monotonicMs();
     if (remainingMs <= 0 || mustEnd()) return stop.abort();
     this.#clusterTimer = clock.after(Math.min(remainingMs, keepaliveMs), () => this.#checkCluster(startedMs));

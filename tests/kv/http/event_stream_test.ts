@@ -3,100 +3,11 @@ import { assert, assertEquals, assertGreater, assertLess, assertMatch, assertRej
 import { eventStream } from "../../../kv/http/mod.ts";
 import { stalledMs } from "../../../kv/http/stream.ts";
 import { clerkWatchWaitMs } from "../../../kv/limits.ts";
-import { type Clerk, ClerkError, CompactedError, KvServer, type ShardClerk, step } from "../../../kv/mod.ts";
-import type { WatchEvent, WatchTarget } from "../../../kv/mod.ts";
+import { ClerkError, CompactedError, KvServer, step } from "../../../kv/mod.ts";
 import { type Store, stores, withPlainStore, withShardedStore } from "../../streams/stores.ts";
 import { slow } from "../../support/slow.ts";
-import { until } from "../../support/until.ts";
 import { captureWarnings } from "../../support/warnings.ts";
-
-type AnyClerk = Clerk | ShardClerk;
-
-const retry = "retry: 1000\n\n";
-/** In a sharded store, these keys lie in one shard. */
-const tagged = { prefix: "{s}/" };
-/** An outage is noticed after a poll's wait and the Clerk's timeout. */
-const noticeMs = clerkWatchWaitMs + 10_000 + 100;
-
-function respond(clerk: AnyClerk, target: WatchTarget = tagged, lastId?: string, method = "GET"): Response {
-  const headers: Record<string, string> = lastId === undefined ? {} : { "last-event-id": lastId };
-  const response = eventStream(clerk, target, new Request("http://localhost/events", { method, headers }));
-  assertEquals([response.status, response.headers.get("content-type")], [200, "text/event-stream; charset=utf-8"]);
-  return response;
-}
-
-/** Reads a stream in the background, as a browser does. */
-class Tab {
-  text = "";
-  hasEnded = false;
-  readonly #clerk: AnyClerk;
-  readonly #reader: ReadableStreamDefaultReader<Uint8Array>;
-
-  constructor(clerk: AnyClerk, target: WatchTarget = tagged, lastId?: string) {
-    this.#clerk = clerk;
-    this.#reader = respond(clerk, target, lastId).body!.getReader();
-    void this.#read();
-  }
-
-  get ids(): string[] {
-    return [...this.text.matchAll(/^id: (.*)$/gm)].map(([, id]) => id!);
-  }
-
-  /** Each message in short, such as "snapshot a=1" or "a=2 -b". */
-  get messages(): string[] {
-    const brief = (event: WatchEvent): string => {
-      if (event.kind === "snapshot") {
-        return ["snapshot", ...event.entries.map((it) => `${it.key}=${it.value}`)].join(" ");
-      }
-      return event.kind === "put" ? `${event.key}=${event.value}` : `-${event.key}`;
-    };
-    const data = [...this.text.matchAll(/^data: (.*)$/gm)].map(([, json]) => JSON.parse(json!));
-    return data.map((events) => events.map(brief).join(" ").replaceAll(tagged.prefix, ""));
-  }
-
-  async receive(count: number): Promise<string[]> {
-    await until(`${count} messages`, () => this.messages.length >= count, { clock: this.#clerk.clock, intervalMs: 20 });
-    return this.messages;
-  }
-
-  close(): Promise<void> {
-    return this.#reader.cancel();
-  }
-
-  async #read(): Promise<void> {
-    for (let chunk = await this.#reader.read(); !chunk.done; chunk = await this.#reader.read()) {
-      this.text += new TextDecoder().decode(chunk.value);
-    }
-    this.hasEnded = true;
-  }
-}
-
-/** Returns a function that counts the timers that the Clerk's clock has got since, and that are still pending. */
-function countTimers({ clock }: AnyClerk): () => number {
-  const pending = new Set<object>();
-  const after = clock.after.bind(clock);
-  clock.after = (delayMs, action) => {
-    const timer = after(delayMs, () => {
-      pending.delete(timer);
-      action();
-    });
-    const cancel = timer.cancel.bind(timer);
-    pending.add(timer);
-    return Object.assign(timer, {
-      cancel(): void {
-        pending.delete(timer);
-        cancel();
-      },
-    });
-  };
-  return () => pending.size;
-}
-
-async function assertNoWatch({ simulation, watches }: Store): Promise<void> {
-  // A poll cannot be withdrawn, and runs out at the server.
-  await simulation.sleep(clerkWatchWaitMs + 100);
-  assertEquals(await watches(), 0);
-}
+import { type AnyClerk, assertNoWatch, countTimers, noticeMs, respond, retry, Tab, tagged } from "./tab.ts";
 
 for (const [name, withStore] of Object.entries(stores)) {
   const test = (what: string, body: (store: Store, clerk: AnyClerk) => Promise<void>): void =>
