@@ -12,7 +12,18 @@ import type { Content, Link } from "./site_markdown.ts";
 /** The order of the pages, by their path in `docs/`. A page that is not named here is listed under "Project". */
 const groups: Readonly<Record<string, readonly string[]>> = {
   "Start": ["start", "install", "shell", "faq"],
-  "Build an app": ["modelling", "queries", "store", "queues", "locks", "frameworks", "embed", "http", "deno_kv"],
+  "Build an app": [
+    "modelling",
+    "queries",
+    "live",
+    "store",
+    "queues",
+    "locks",
+    "frameworks",
+    "embed",
+    "http",
+    "deno_kv",
+  ],
   "Build an app on your own state": ["replicate", "timers", "migrations", "state_machine", "raft"],
   "Operate a cluster": [
     "cluster",
