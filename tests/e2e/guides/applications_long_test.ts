@@ -6,12 +6,17 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
-import { Clerk, connect, type Replicated, type ReplicatedMap } from "../../../mod.ts";
+import config from "../../../deno.json" with { type: "json" };
+import { Clerk, connect, MembersClient, type Replicated, type ReplicatedMap } from "../../../mod.ts";
+import { BrowserPage } from "../../runtimes/browser_page.ts";
+import { skipsChromium } from "../../runtimes/chromium.ts";
+import { startRelay } from "../../support/cutting_relay.ts";
 import { consecutivePorts, freePorts } from "../../support/free_ports.ts";
 import { Subprocess } from "../../support/subprocess.ts";
 import { until } from "../../support/until.ts";
 
-const examples = new URL("../../../examples/", import.meta.url);
+const root = new URL("../../../", import.meta.url);
+const examples = new URL("examples/", root);
 
 /** An example application that is running in a temporary directory. */
 class Application extends Subprocess {
@@ -37,7 +42,9 @@ class Application extends Subprocess {
     for (const at of [0, 1, 2]) code = code.replaceAll(`:700${at + 1}`, `:${ports[at]}`);
     await Deno.writeTextFile(`${folder}/${name}.ts`, edit(code).replace("8000 +", `${numbered(3)} +`));
     for (const path of ["three.ts", "lib"]) cpSync(new URL(path, examples), `${folder}/${path}`, { recursive: true });
-    const imports = { "@balsa/balsa": new URL("../mod.ts", examples).href };
+    const imports = Object.fromEntries(
+      Object.entries(config.exports).map(([name, path]) => [config.name + name.slice(1), new URL(path, root).href]),
+    );
     await Deno.writeTextFile(`${folder}/deno.json`, JSON.stringify({ imports }));
     const application = new Application(folder, name, ports.slice(3).map((port) => `http://127.0.0.1:${port}`));
     application.nodes = ports.slice(0, 3).map((port) => `127.0.0.1:${port}`);
@@ -245,4 +252,52 @@ Deno.test("example flags: a server that was cut off for longer than the timeout 
   const answer = await fetch(`${first}/dark%20mode`, { method: "PUT" });
   assertEquals([answer.status, await answer.text()], [200, ""]);
   await until("the page to turn dark", async () => (await (await fetch(first)).text()).includes("color-scheme: dark"));
+});
+
+Deno.test({
+  name: "example board: filtered tabs follow the edits of all instances, through a kill -9 of the leader",
+  ignore: await skipsChromium(),
+  async fn() {
+    await using application = await Application.start("board");
+    const { members } = await new MembersClient(application.nodes).list();
+    const leader = members.find(({ isLeader }) => isLeader)!.name;
+    const sites = application.hosts.map((host) => new URL(host).host);
+    let [serving = ""] = sites.splice(["n1", "n2", "n3"].indexOf(leader), 1);
+    const [survivor = "", other = ""] = sites;
+    await using proxy = await startRelay({ target: () => serving, cuts: () => false });
+    // One tab loses its instance, and the other only its leader.
+    await using bugs = await BrowserPage.start();
+    await using all = await BrowserPage.start();
+    bugs.expectedErrors = /net::ERR_(CONNECTION_RESET|EMPTY_RESPONSE|INCOMPLETE_CHUNKED_ENCODING)/;
+    await bugs.open(`http://${proxy.address}/?label=bug`);
+    await all.open(`http://${survivor}`);
+    const add = async (title: string): Promise<void> => {
+      await all.evaluate(`form.text.value = ${JSON.stringify(title)}; form.oninput()`);
+      await all.press("input", "Enter");
+      await until("the form to be cleared", async () => await all.evaluate("form.text.value") === "");
+    };
+    const untilShown = (page: BrowserPage, ...titles: string[]): Promise<void> => {
+      let shown: string[] = [];
+      const expected = titles.map((title) => `Done ${title}`);
+      return until(`the cards ${titles}`, async () => {
+        shown = await page.texts("#list p");
+        return isDeepStrictEqual(shown, expected);
+      }, { details: () => `the page shows ${shown}; ${application.printed}` });
+    };
+
+    await add("<b>Crash</b> #bug");
+    await add("Idea");
+    await untilShown(all, "Idea", "<b>Crash</b> #bug");
+    await untilShown(bugs, "<b>Crash</b> #bug");
+
+    application.kill(leader);
+    serving = other;
+    await add("Leak #bug #gui");
+    await untilShown(all, "Leak #bug #gui", "Idea", "<b>Crash</b> #bug");
+    await untilShown(bugs, "Leak #bug #gui", "<b>Crash</b> #bug");
+    await bugs.press("#list p:last-child button", "Enter");
+    await untilShown(all, "Leak #bug #gui", "Idea");
+    await untilShown(bugs, "Leak #bug #gui");
+    assertEquals([bugs.errors, all.errors], [[], []]);
+  },
 });
