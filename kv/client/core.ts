@@ -16,8 +16,8 @@ import { Internals } from "./internals.ts";
 import { RenewalRounds } from "./leases/renewal_rounds.ts";
 import { Lifetime } from "./lifetime.ts";
 import { LockQueue } from "./locks/lock_queue.ts";
-import type { ClerkOptions, GetOptions, InternalWriteOptions, Page } from "./options.ts";
-import { claimsOf } from "./ordering.ts";
+import type { ClerkOptions, GetOptions, InternalCallOptions, InternalWriteOptions, Page } from "./options.ts";
+import { claimsOf, rangeClaims } from "./ordering.ts";
 import { inPlace } from "./places.ts";
 import { pageOf, type ToResult } from "./results.ts";
 import type { WatchSource } from "./watches/watch.ts";
@@ -42,6 +42,15 @@ type CoreOptions =
 
 /** A {@link FindQuery} as a collection sends it. */
 type PlannedQuery = Pick<FindQuery, "kind" | "key"> & { readonly plan: Plan; readonly atLogTime?: boolean };
+
+type QueryOptions = GetOptions & InternalCallOptions;
+
+/**
+ * The options of {@link ClientCore.longPoll}.
+ *
+ * @internal
+ */
+export type LongPollOptions = ServiceWaitOptions & Pick<InternalCallOptions, "isBookkeeping">;
 
 /**
  * What both cores have in common; see the module comment.
@@ -86,7 +95,7 @@ export abstract class ClientCore implements ClosableClient {
   abstract ask<Result>(query: KvQuery, options: GetOptions, toResult: (answer: KvAnswer) => Result): Promise<Result>;
 
   /** Sends a long-poll query: a `find` to any node, and others to the leader. */
-  abstract longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer>;
+  abstract longPoll(query: KvQuery, options: LongPollOptions): Promise<KvAnswer>;
 
   /** Returns the source of changes for a watch of these keys by `client`. */
   abstract watchSource(selection: WatchSelection, client: PageReader): WatchSource;
@@ -119,14 +128,17 @@ export abstract class ClientCore implements ClosableClient {
   }
 
   /** Sends the query of a collection. It is a method of its own so that it can be traced. */
-  records(query: RecordsQuery | PlannedQuery, options: GetOptions = {}): Promise<KvAnswer> {
-    return query.kind === "find" ? this.#find(query, options) : this.ask(query, options, (answer) => answer);
+  records(query: RecordsQuery | PlannedQuery, options: QueryOptions = {}): Promise<KvAnswer> {
+    if (query.kind !== "find") return this.ask(query, options, (answer) => answer);
+    // A later write of a range must also wait for the long poll.
+    const claims = rangeClaims("scan", { prefix: query.key });
+    return inPlace(this.order, claims, options, (placed) => this.#find(query, placed));
   }
 
   /** The answer is "found" or "noIndex"; see `kv/machine/scans.ts`. */
-  async #find({ key, plan, atLogTime = false }: PlannedQuery, options: GetOptions): Promise<KvAnswer> {
+  async #find({ key, plan, atLogTime = false }: PlannedQuery, options: QueryOptions): Promise<KvAnswer> {
     const query = { kind: "find", key, plan: formatPlan(plan), atLogTime } as const;
-    const { timeoutMs = this.defaultTimeoutMs, signal, consistency } = options;
+    const { timeoutMs = this.defaultTimeoutMs, signal, consistency, isBookkeeping = false } = options;
     const startMs = this.clock.monotonicMs();
     const first = await this.ask({ ...query, stage: "first" }, options, (answer) => answer);
     if (!isUnfinished(first)) return first;
@@ -139,7 +151,7 @@ export abstract class ClientCore implements ClosableClient {
     onAbort(signal, abort);
     try {
       const stage = consistency === "stale" ? "longStale" : "long";
-      const answer = await this.longPoll({ ...query, stage }, { waitMs, signal: timeout.signal });
+      const answer = await this.longPoll({ ...query, stage }, { waitMs, signal: timeout.signal, isBookkeeping });
       if (!isUnfinished(answer)) return answer;
     } catch (error) {
       if (signal?.aborted || !timeout.signal.aborted) throw error;

@@ -4,7 +4,7 @@
  * @module
  */
 import { type CallKind, isOfKind } from "./closing/graceful_close.ts";
-import { ClientCore } from "./core.ts";
+import { ClientCore, type LongPollOptions } from "./core.ts";
 import { callFailure, ClerkError } from "./errors.ts";
 import { hasKey } from "./idempotency.ts";
 import type { ToResult } from "./results.ts";
@@ -23,7 +23,7 @@ import { type Operation, operationText } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import { isRenewal, kvProtocol } from "../protocol.ts";
 import { type Routing, ServiceClient } from "../../raft/rsm/service/client/client.ts";
-import type { Connect, ServiceWaitOptions } from "../../raft/rsm/service/client/contracts/options.ts";
+import type { Connect } from "../../raft/rsm/service/client/contracts/options.ts";
 import type { CallOrder } from "../../raft/rsm/service/client/order/call_order.ts";
 import type { Routes } from "../../raft/rsm/service/client/channels/route.ts";
 import type { OwnNode } from "../../raft/rsm/service/client/contracts/own_node.ts";
@@ -66,6 +66,8 @@ const safeWithoutSession = new Set<Operation["kind"]>(["putIfVersion", "putIfVer
 export class StoreCore extends ClientCore {
   readonly isSharded = false;
   readonly separateCalls: SeparateCalls;
+  /** The queries that go on as long polls. Unlike other long polls, they are calls for which a close waits. */
+  readonly #longQueries = new Set<LongPollOptions>();
   readonly #service: ServiceClient<Operation, Outcome, KvQuery, KvAnswer>;
   readonly #hasSessions: boolean;
   readonly #watchSet: WatchSet;
@@ -129,8 +131,11 @@ export class StoreCore extends ClientCore {
     return this.lockQueue.refusalOf(query) ?? this.#service.read(query, options, toResult);
   }
 
-  override longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer> {
-    if (query.kind === "find") return this.#service.wait(query, options);
+  override longPoll(query: KvQuery, options: LongPollOptions): Promise<KvAnswer> {
+    if (query.kind === "find") {
+      this.#longQueries.add(options);
+      return this.#service.wait(query, options).finally(() => this.#longQueries.delete(options));
+    }
     // This query must go to the leader. The long-poll connection of `#service` is unsuitable, because it carries
     // watches and may be connected to a follower. `urgentClient` has its own connections.
     return this.#service.urgentClient.wait(query, options);
@@ -146,6 +151,7 @@ export class StoreCore extends ClientCore {
   }
 
   override hasCalls(kind: CallKind): boolean {
+    if (this.#longQueries.values().some((call) => isOfKind(call, kind))) return true;
     return this.separateCalls.hasPending || this.#service.hasPendingCall((call) => isOfKind(call, kind));
   }
 

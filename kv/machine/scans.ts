@@ -27,6 +27,9 @@ const thresholds = defineThresholds("kvScans", {
   releasedLeaves: { normal: 512, tiny: 4 },
 });
 
+/** The slice of an ordinary read is larger than the others, because its work is lost unless it finishes. */
+const firstSliceSize = 2.5;
+
 /** Answers a query that is sent as an ordinary read. */
 export function findAtOnce(state: ReadableState, query: FindQuery): KvAnswer {
   const { key, stage } = query;
@@ -35,7 +38,7 @@ export function findAtOnce(state: ReadableState, query: FindQuery): KvAnswer {
   const source = sourceOf(state, key, plan.index, expiredByMs);
   if (source === null) return { kind: "noIndex" };
   const scan = stage === "first" ? new Scan(source, plan) : null;
-  const result = scan?.runSlice() ?? null;
+  const result = scan?.runSlice(firstSliceSize) ?? null;
   const workBytes = Math.ceil((scan?.sliceShare ?? 0) * replyThresholds.bytes);
   if (result === null) return { kind: "unfinished", workBytes, expiredByMs };
   return { kind: "found", ...result, index: state.history.index, workBytes };

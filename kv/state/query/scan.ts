@@ -14,8 +14,8 @@ import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 import { countWork } from "../../../raft/common/hooks/work.ts";
 
 const thresholds = defineThresholds("kvScan", {
-  /** The work of a slice, which takes about 10 ms; see `costs`. */
-  sliceWork: { normal: 40_000, tiny: 24 },
+  /** The work of a slice, which takes about 5 ms; see `costs`. */
+  sliceWork: { normal: 16_000, tiny: 10 },
 });
 
 /** A record that a query has found. */
@@ -56,13 +56,14 @@ export class Scan {
     this.#slices = this.#run();
   }
 
-  /** Runs the next slice. Returns null if there are more. */
-  runSlice(): ScanResult | null {
+  /** Runs the next slice, of `size` times the usual work. Returns null if there are more. */
+  runSlice(size = 1): ScanResult | null {
     const before = this.#matcher.spent;
-    this.#sliceEnd = before + thresholds.sliceWork;
+    const work = size * thresholds.sliceWork;
+    this.#sliceEnd = before + work;
     const next = this.#slices.next();
     const spent = this.#matcher.spent - before;
-    this.sliceShare = spent / thresholds.sliceWork;
+    this.sliceShare = spent / work;
     countWork(Math.ceil(spent / costs.lookup));
     return next.done ? next.value : null;
   }
@@ -76,7 +77,7 @@ export class Scan {
       matcher.spent += 2 * costs.lookup * ranges.length;
       if (this.#countsEachEntry(ranges)) return { records: [], cursor: null, count };
       // A first slice that cannot finish may be dropped, so it should do nothing.
-      if (count * matcher.entryCost > thresholds.sliceWork) yield;
+      if (count * matcher.entryCost > this.#sliceEnd) yield;
     }
     const cursors = ranges.map((range) => new RangeCursor(this.#source, this.#prepared, range));
     matcher.spent += costs.lookup * ranges.length;
