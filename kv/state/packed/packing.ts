@@ -107,9 +107,9 @@ export function allowedWaste(liveBytes: number, entryCount: number): number {
   return (liveBytes >> 3) + 4 * entryCount;
 }
 
-/** Returns the free space of a new slab. The other half of the allowance is left for deletions. */
-export function freeSpaceFor(liveBytes: number, entryCount: number, wastedBytes: number): number {
-  return (allowedWaste(liveBytes, entryCount) - wastedBytes) >> 1;
+/** Returns the free space of a new slab: a share of the allowance. The rest is left for deletions. */
+export function freeSpaceFor(liveBytes: number, entryCount: number, wastedBytes: number, share = 1 / 2): number {
+  return Math.floor(share * (allowedWaste(liveBytes, entryCount) - wastedBytes));
 }
 
 /** Returns the spare bytes for a record that has grown. Being a share of its size, they amortize its moves. */
