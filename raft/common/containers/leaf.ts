@@ -112,8 +112,8 @@ class ArrayLeaf<Item> implements Leaf<Item> {
   }
 
   remove(position: number): void {
-    this.#keys.splice(position, 1);
-    this.#items.splice(position, 1);
+    removeAt(this.#keys, position);
+    removeAt(this.#items, position);
   }
 
   removeAll(positions: readonly number[]): void {
@@ -172,4 +172,10 @@ export function insertAt<Element>(array: Element[], position: number, element: E
   array.push(element);
   for (let slot = array.length - 1; slot > position; slot--) array[slot] = array[slot - 1] as Element;
   array[position] = element;
+}
+
+/** The inverse of {@link insertAt}. */
+export function removeAt(array: unknown[], position: number): void {
+  for (let slot = position + 1; slot < array.length; slot++) array[slot - 1] = array[slot];
+  array.pop();
 }
