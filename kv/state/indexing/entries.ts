@@ -44,6 +44,12 @@ interface Addition extends IndexEntry {
   readonly serial: number;
 }
 
+/** An entry that the store has. */
+interface OldEntry {
+  readonly key: string;
+  readonly value: Value;
+}
+
 /** What a command adds to one index. */
 interface Run {
   /** The prefix of the index. */
@@ -93,6 +99,8 @@ export function entriesIn(
 /** The entries that a command removes and adds. They are checked and written in key order, as one sorted run. */
 export class EntryChanges {
   readonly #tables: Tables;
+  readonly #removals: OldEntry[] = [];
+  /** See {@link #removedKeys}. A deletion needs no such set. */
   #removed: Set<string> | undefined;
   /** By the prefix of the index. Each is sorted alone, because its entries often ascend already. */
   readonly #runs = new Map<string, Run>();
@@ -102,8 +110,7 @@ export class EntryChanges {
   readonly #ids: string[] = [];
   /** An upper bound of their charge, including that of new stems. */
   #maxAddedBytes = 0;
-  /** The entries that are removed or overwritten. */
-  readonly #freed: { readonly key: string; readonly value: Value }[] = [];
+  readonly #overwritten: OldEntry[] = [];
 
   constructor(tables: Tables) {
     this.#tables = tables;
@@ -126,10 +133,7 @@ export class EntryChanges {
     store.collections.work.changeEntries(record, added);
     for (const { key, isUnique } of removed) {
       const mayLack = isUnique || !index.isKept;
-      if (mayLack && store.entry(key)?.value !== id) continue;
-      this.#removed ??= new Set();
-      this.#removed.add(key);
-      this.#freed.push({ key, value: id });
+      if (!mayLack || store.entry(key)?.value === id) this.#removals.push({ key, value: id });
     }
     if (added.length === 0) return;
     const { prefix } = index;
@@ -164,7 +168,7 @@ export class EntryChanges {
   #add({ key, isUnique, id }: Addition, index: Index, records: string, nowMs: number): string | undefined {
     const { store, expiries } = this.#tables;
     // A value that moves to another record is written once.
-    const isFreed = isUnique && this.#removed?.delete(key) === true;
+    const isFreed = isUnique && this.#removals.length > 0 && this.#removedKeys().delete(key);
     const mayExist = !isFreed && (isUnique || !index.isKept);
     const holder = mayExist ? store.entry(key)?.value : undefined;
     if (holder === id) return undefined;
@@ -172,7 +176,7 @@ export class EntryChanges {
       const isLive = store.versionOf(records + holder) > 0 && !expiries.hasExpired(records + holder, nowMs);
       if (isLive) return holder;
     }
-    if (holder !== undefined) this.#freed.push({ key, value: holder });
+    if (holder !== undefined) this.#overwritten.push({ key, value: holder });
     this.#maxAddedBytes += keyOverheadBytes + 3 * (key.length + id.length);
     this.#keys.push(key);
     this.#ids.push(id);
@@ -185,9 +189,9 @@ export class EntryChanges {
     const availableBytes = Math.max(bytesBefore, store.quotaBytes) - store.bytes;
     // Measuring the entries would take another pass over their characters.
     if (this.#maxAddedBytes <= availableBytes) return false;
-    let addedBytes = store.bytesOfStems(this.#removed ?? [], this.#keys);
+    let addedBytes = store.bytesOfStems(this.#removedKeys(), this.#keys);
     for (const [at, key] of this.#keys.entries()) addedBytes += store.bytesOf(key, this.#ids[at] as string);
-    for (const { key, value } of this.#freed) addedBytes -= store.bytesOf(key, value);
+    for (const { key, value } of this.#removals.concat(this.#overwritten)) addedBytes -= store.bytesOf(key, value);
     if (addedBytes <= availableBytes) return false;
     store.onFull?.();
     return true;
@@ -195,10 +199,17 @@ export class EntryChanges {
 
   apply(): void {
     // They are seldom neighbours, so `deleteReserved` would be slower.
-    for (const key of [...this.#removed ?? []].sort()) writeReserved(this.#tables, key, null);
+    for (const { key } of sortedByKey(this.#removals)) {
+      if (this.#removed?.has(key) ?? true) writeReserved(this.#tables, key, null);
+    }
     if (this.#keys.length === 0) return;
     this.#tables.store.putAllUnlimited(this.#keys, this.#ids);
     endLifetimes(this.#tables, this.#keys);
+  }
+
+  /** The keys of the removals, without those that another record takes over. */
+  #removedKeys(): Set<string> {
+    return this.#removed ??= new Set(this.#removals.map(({ key }) => key));
   }
 }
 
