@@ -6,19 +6,20 @@
  */
 import { type Call, mapsByClerk } from "./call.ts";
 
-/** For each busy key, the functions that wake its waiting calls, in order. */
-const waitersOf = mapsByClerk<Set<() => void>>();
+/** For each busy key, the functions that wake its waiting calls, in order. Null until one waits, which is rare. */
+const waitersOf = mapsByClerk<Set<() => void> | null>();
 
 const busyReason = "too many calls write one record; spread them over more, or raise timeoutMs";
 
 /** Returns null if the turn begins at once. Unless the wait fails, the caller must call {@link endTurn}. */
 export function takeTurn(call: Call, key: string): Promise<void> | null {
   const all = waitersOf(call.clerk);
-  const waiters = all.get(key);
-  if (waiters === undefined) {
-    all.set(key, new Set());
+  if (!all.has(key)) {
+    all.set(key, null);
     return null;
   }
+  const waiters = all.get(key) ?? new Set();
+  all.set(key, waiters);
   const { promise, resolve } = Promise.withResolvers<void>();
   waiters.add(resolve);
   return call.wait(promise, busyReason).catch((error) => {
@@ -30,9 +31,9 @@ export function takeTurn(call: Call, key: string): Promise<void> | null {
 
 export function endTurn({ clerk }: Call, key: string): void {
   const all = waitersOf(clerk);
-  const waiters = all.get(key) as Set<() => void>;
-  const [wake] = waiters;
+  const waiters = all.get(key);
+  const wake = waiters?.values().next().value;
   if (wake === undefined) return void all.delete(key);
-  waiters.delete(wake);
+  waiters?.delete(wake);
   wake();
 }
