@@ -41,6 +41,8 @@ slow.test("collections: below cluster version 11, each call fails at once with t
       () => transact(clerk, (tx) => users.delete("a", { tx })),
       () => transact(clerk, (tx) => users.insertMany(numbers(200).map(() => ({})), { tx })),
     ];
+    const filtered = await errorOf(users.list({ where: { n: 1 } }));
+    assertMatch(`${filtered.code} ${filtered.message}`, /^unsupported .*need nodes of 0\.17\.0 or later$/);
     // First all nodes are old, then some, and then none, while the delay of the upgrade lasts.
     for (const upgraded of [[], ["n1", "n2"], ["n3"]]) {
       for (const id of upgraded) await cluster.stop(id).then(() => cluster.start(id));
