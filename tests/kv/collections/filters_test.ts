@@ -4,8 +4,9 @@ import { collection, transact } from "../../../kv/collections/mod.ts";
 import { maxQueryBytes, maxQueryConditions, maxQueryRanges } from "../../../kv/limits.ts";
 import { KvServer } from "../../../mod.ts";
 import { slow } from "../../support/slow.ts";
+import { setThresholds } from "../../support/thresholds.ts";
 import { numbers } from "../client/queue/world.ts";
-import { emailsOf, errorOf, name, outside, red, requestsOf, test, usersOf } from "./shop.ts";
+import { afterEach, emailsOf, errorOf, name, outside, red, requestsOf, test, usersOf } from "./shop.ts";
 
 const member = (id, n, team = "red", tags = []) => ({ id, email: id, team, n, tags });
 const conditions = (count) => Object.fromEntries(numbers(count).map((n) => [`f${n}`, null]));
@@ -122,6 +123,34 @@ test("a filter's page is guarded as far as it reaches, with the records that it 
     await runsWith(count, put("d", 9, "green", ["x"])),
   ];
   assertEquals(runs, [2, 2, 1, 2, 1, 2, 2, 1]);
+});
+
+test("a record on a page is guarded, even if it was read only at an entry behind the page", async (_, world) => {
+  using _thresholds = setThresholds({ "collectionQuery.firstRead": 1 });
+  const open = (clerk) => collection(clerk, name, { indexes: { byWord: ["words[]"] } });
+  const [posts, other] = [open(world.clerk), open(world.clerkOn("w1"))];
+  await posts.insertMany([..."acde"].map((id) => ({ id, words: [id] })));
+  // It enters the range behind the first read, and is gone before the commit.
+  const changes = [() => other.put({ id: "x", words: ["b", "z"] }), () => other.delete("x")];
+  afterEach(world.clerk, "records", () => outside(() => changes.shift()?.()));
+  const query = { index: "byWord", from: "", where: { id: { gt: "c" } }, limit: 2 };
+  const pages = [];
+  await transact(
+    world.clerk,
+    async (tx) => pages.push((await posts.list({ ...query, tx })).records.map(({ id }) => id)),
+  );
+  assertEquals(pages, [["x", "d"], ["d", "e"]]);
+});
+
+test("after a record whose unique value another now has, the ids decide", async (users, { clerk }) => {
+  await users.insertMany([member("b", 1), member("c", 2)]);
+  const pagesIn = (tx) =>
+    Promise.all([["a", false], ["z", false], ["a", true], ["z", true]].map(async ([id, reverse]) => (
+      emailsOf(await users.list({ index: "email", after: { id, email: "b" }, reverse, limit: 1, tx }))
+    )));
+  for (const pages of [await pagesIn(null), await transact(clerk, pagesIn)]) {
+    assertEquals(pages, [["b"], ["c"], [], ["b"]]);
+  }
 });
 
 slow.test("collections: a transaction refuses a filter that no commit could check, and ends a page at 4 MiB", async () => {
