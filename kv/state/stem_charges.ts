@@ -9,11 +9,13 @@ import type { OrderedMapView } from "../../raft/common/containers/ordered_map.ts
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 
 const thresholds = defineThresholds("kvStems", {
-  /** Only a count of at least this is cached, so that the cache stays small beside the entries. */
-  minCachedCount: { normal: 256, tiny: 2 },
-  /** The cache is emptied at this size. */
-  cachedStems: { normal: 4096, tiny: 2 },
+  /** The cache of counts is emptied beyond a size within these bounds; see {@link keysPerCachedStem}. */
+  minCachedStems: { normal: 16, tiny: 2 },
+  maxCachedStems: { normal: 4096, tiny: 2 },
 });
+
+/** Keeps the cache small beside the entries. */
+const keysPerCachedStem = 256;
 
 /** The total charge of a store's stems. */
 export class StemCharges {
@@ -59,12 +61,10 @@ export class StemCharges {
     const cached = this.#cachedCounts.get(stem);
     const count = cached === undefined ? this.#count(stem) : cached + added;
     this.bytes += stemChargeBetween(stem, count - added, count);
-    if (count < thresholds.minCachedCount) {
-      this.#cachedCounts.delete(stem);
-      return;
-    }
-    if (cached === undefined && this.#cachedCounts.size >= thresholds.cachedStems) this.#cachedCounts.clear();
     this.#cachedCounts.set(stem, count);
+    const { minCachedStems, maxCachedStems } = thresholds;
+    const maxSize = Math.min(minCachedStems + this.#keys.count() / keysPerCachedStem, maxCachedStems);
+    if (this.#cachedCounts.size > maxSize) this.#cachedCounts.clear();
   }
 
   /** Returns what {@link bytes} would gain if these keys, which exist, were deleted, and those were set. */

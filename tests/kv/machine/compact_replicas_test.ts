@@ -20,7 +20,7 @@ Deno.test("compact store: replay and restore agree on every table, and no write 
     using _ = setThresholds({
       "kvEntry.smallStoreKeys": seed % 2 * 40,
       "kvPackedMap.leafSize": 4,
-      "kvStems.minCachedCount": 2,
+      "kvStems.minCachedStems": 2,
       "kvWork.step": 30,
     });
     const random = new SeededRandom(seed);

@@ -121,8 +121,8 @@ Deno.test("charges: after any history, the totals equal a recomputation, and the
     using _ = setThresholds({
       "kvEntry.smallStoreKeys": smallStoreKeys,
       "kvPackedMap.leafSize": 4,
-      "kvStems.minCachedCount": 1 + seed,
-      "kvStems.cachedStems": 3,
+      "kvStems.minCachedStems": 1 + seed,
+      "kvStems.maxCachedStems": 3,
     });
     const random = new SeededRandom(seed);
     const machines = [machineAt(compactSince - 1), machineAt(compactSince)];
