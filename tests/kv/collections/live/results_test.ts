@@ -62,8 +62,10 @@ test("a live page shows a record beyond its rows only in its turn", async (users
   await users.insertMany(numbers(20).map((n) => user(n)));
   await using live = users.live({ ...red, limit: 1 });
   await live.next();
-  await users.insert(user(50));
-  await transact(world.clerk, (tx) => Promise.all(numbers(11).map((n) => users.delete(`u${n}`, { tx }))));
+  await transact(world.clerk, async (tx) => {
+    await users.insert(user(50), { tx });
+    for (const n of numbers(11)) await users.delete(`u${n}`, { tx });
+  });
   assertEquals(await nextIds(live), ["u11"]);
 });
 

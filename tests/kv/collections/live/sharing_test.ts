@@ -29,23 +29,26 @@ testBoth("live queries share one watch, which the last reader closes", async (us
 
 test("a change is parsed once for all live queries, and a result is encoded once", async (users, world) => {
   await users.insert(user(1));
+  const watches = new Watches(world.clerk);
   const open = (query: object) => liveControlsOf(users.live(query))!.open();
   const readers = [open(red), open(red), ...numbers(20).map((n) => open({ where: { n: { gt: -n } } }))];
   await Promise.all(readers.map((reader) => reader.next()));
-  const watches = Promise.all(readers.map((reader) => reader.next()));
+  const results = Promise.all(readers.map((reader) => reader.next()));
   const { parse } = JSON;
   let parses = 0;
+  watches.hold();
   await users.insert(user(2));
+  await settle(world);
   using _ = stub(JSON, "parse", (text: string) => {
     if (text.includes('"u2"')) parses++;
     return parse(text);
   });
-  const [first, second] = await watches;
-  assertEquals(parses <= 1, true);
+  watches.release();
+  const [first, second] = await results;
+  assertEquals(parses, 1);
   assertStrictEquals(first, second);
   assertEquals(parse(first!.json), { records: [user(1), user(2)] });
   for (const reader of readers) reader.close();
-  await settle(world);
 });
 
 test("each reader of a live query owns its records", async (users) => {
