@@ -40,6 +40,7 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     queues: "job taken from a dead worker",
     stops: "attempt handed back by a close",
     collections: "transaction completed a job",
+    live: "live result changed",
     operations: "backup compared with the model",
     order: "burst of calls in order",
     rebuilds: "cluster replaced under its clients",

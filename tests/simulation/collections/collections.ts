@@ -13,6 +13,7 @@ import { Counters } from "../reports/counters.ts";
 import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import { App } from "./app.ts";
+import { leaderFaults } from "./leader_faults.ts";
 import { isBuilding } from "./states.ts";
 
 /** Durations in milliseconds. A call gives up before its answers return. */
@@ -20,9 +21,6 @@ const lossMs = 3_500;
 
 /** The thresholds of the store, of collections and of shard moves. With tiny ones, a build takes a step for each record. */
 const shrunkThresholds = /^(kv|collection|shardCopies)/;
-
-/** Injects a fault, and returns the function that ends it. */
-type Fault = (leader: string) => () => unknown;
 
 class Collections implements Scenario {
   readonly simulation: Simulation;
@@ -74,7 +72,7 @@ class Collections implements Scenario {
   async #failLeaders(): Promise<void> {
     const { simulation } = this;
     const random = this.#random;
-    for (const fault of random.shuffle(this.#leaderFaults)) {
+    for (const fault of random.shuffle(leaderFaults(simulation, this.#store, random))) {
       await simulation.sleep(random.between(500, 2_000));
       await this.#app.deploy();
       await simulation.sleep(random.between(0, 60));
@@ -84,24 +82,6 @@ class Collections implements Scenario {
       await end();
     }
     this.#hasHealed = true;
-  }
-
-  get #leaderFaults(): Fault[] {
-    const { simulation } = this;
-    const { cluster } = this.#store;
-    const kill: Fault = (leader) => {
-      cluster.kill(leader, this.#random.pick(["process", "power"] as const));
-      return () => cluster.start(leader);
-    };
-    const pause: Fault = (leader) => {
-      simulation.process(leader).pause();
-      return () => simulation.process(leader).resume();
-    };
-    const cutOff: Fault = (leader) => {
-      simulation.network.disconnect(leader, this.#random.pick(["drop", "hold"] as const));
-      return () => simulation.network.reconnect(leader);
-    };
-    return [kill, kill, pause, cutOff];
   }
 
   /** From one of an instance's commits on, no node's answer reaches it. */

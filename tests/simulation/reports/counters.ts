@@ -6,6 +6,7 @@
  * @module
  */
 import { collectionSituations, rareCollectionSituations } from "../collections/situations.ts";
+import { liveSituations } from "../live/situations.ts";
 import { nonVoterEvents } from "../non_voters/operator.ts";
 import { stopSituations, voterSituations } from "../queues/stops/situations.ts";
 
@@ -156,6 +157,7 @@ export const rareNames = [
   ...collectionSituations,
   ...rareCollectionSituations,
   "shard moved during a build",
+  ...liveSituations,
   "leadership transferred",
   "joint configuration committed",
   "new configuration committed",

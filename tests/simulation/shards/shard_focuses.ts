@@ -8,7 +8,15 @@ import type { SeededRandom } from "../../../raft/testing/mod.ts";
 import { drawShardPlan, type ShardPlan } from "./shard_plan.ts";
 
 /** The scenarios that each seed runs after its main run; see `run_shard_seed.ts`. */
-export const shardScenarioNames = ["transfers", "queues", "stops", "collections", "order", "crossings"] as const;
+export const shardScenarioNames = [
+  "transfers",
+  "queues",
+  "stops",
+  "collections",
+  "live",
+  "order",
+  "crossings",
+] as const;
 
 /** A scenario of the sharded swarm. */
 export type ShardScenario = typeof shardScenarioNames[number];
