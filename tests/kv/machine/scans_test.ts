@@ -1,6 +1,7 @@
 /** Queries that take several slices, beside the store's other features. `tests/kv/state/query/` checks their results. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { collection } from "../../../kv/collections/mod.ts";
+import { WaitingScans } from "../../../kv/machine/scans.ts";
 import type { KeyCalls } from "../../../mod.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import { addToken } from "../../simulation/operations/administration.ts";
@@ -34,6 +35,17 @@ function unfinished(clerk: KeyCalls): Promise<void> {
   return new Promise((resolve) => afterEach(clerk, "ask", (_, answer) => answer.kind === "unfinished" && resolve()));
 }
 
+/** Counts the long polls for scans that nodes accept. */
+function countScans(): Disposable & { calls: number } {
+  const { wait } = WaitingScans.prototype;
+  const scans = { calls: 0, [Symbol.dispose]: () => void Object.assign(WaitingScans.prototype, { wait }) };
+  WaitingScans.prototype.wait = function (...args) {
+    scans.calls++;
+    return wait.apply(this, args);
+  };
+  return scans;
+}
+
 for (const isSharded of [false, true]) {
   const title = `long queries: ${
     isSharded ? "with shards, " : ""
@@ -52,6 +64,23 @@ for (const isSharded of [false, true]) {
     }, isSharded);
   });
 }
+
+slow.test("long queries: one starts over in the group to which its shard moves", async () => {
+  using _ = setThresholds({ "kvScan.sliceWork": 1 });
+  await inQueueWorld(
+    async ({ clerk, store }) => {
+      const items = await filled(clerk, 1_000);
+      const isPolling = unfinished(clerk);
+      using scans = countScans();
+      const counting = items.count({ ...even, timeoutMs: 30_000 });
+      await isPolling;
+      await store.move();
+      assertEquals([await counting, scans.calls], [500, 2]);
+    },
+    true,
+    { cost: { unitMs: 1, maxTurnUnits: Infinity } },
+  );
+});
 
 test("a timeout and an abort end the call with their own codes", async (cluster, { clock }) => {
   await using clerk = cluster.client();

@@ -159,6 +159,18 @@ Deno.test("scan: random plans give what filtering and sorting gives at their ind
   assert(Object.values(reached).every((count) => count > 15), JSON.stringify(reached));
 });
 
+Deno.test("scan: in a unique index, the id of `after` decides a tie, with or without a null", () => {
+  const driver = new Driver(12);
+  driver.declare("c", uniqueBy("n"));
+  driver.run(put("c/b", { n: 1 }), put("c/x", {}), put("c/z", {}));
+  const idsAfter = (n: IndexValue, id: string, reverse: boolean): string => {
+    const plan = { ...all, index: specOf(uniqueBy("n")), after: encodeValue(n) + id, reverse };
+    return (driver.machine.query(findOf(plan)) as FoundAnswer).records.map(({ id }) => id).join("");
+  };
+  assertEquals([idsAfter(1, "a", false), idsAfter(1, "b", false), idsAfter(null, "y", false)], ["b", "", "zb"]);
+  assertEquals([idsAfter(1, "c", true), idsAfter(1, "b", true), idsAfter(null, "y", true)], ["bzx", "zx", "x"]);
+});
+
 Deno.test("scan: a key that is no JSON object has no fields, and is returned as it is", () => {
   const driver = new Driver(12);
   driver.run(put("c/1", '{"a":1,'), put("c/2", { a: 1, b: 2 }));
