@@ -70,7 +70,8 @@ export class PreparedPlan {
   /** The other fields. The keys of its entries are positions. */
   readonly order: Indexer;
   readonly #fixed: readonly FixedField[];
-  readonly #prefixes: ReadonlySet<string>;
+  /** Null if they are all combinations of the fixed fields' values, as those of a program's query are. */
+  readonly #prefixes: ReadonlySet<string> | null;
 
   constructor(plan: Plan) {
     this.plan = plan;
@@ -80,16 +81,19 @@ export class PreparedPlan {
     this.fixedCount = (plan.prefixes[0] ?? "").split("#").length - 1;
     this.order = { prefix: "", paths: paths.slice(this.fixedCount), unique: false };
     this.#fixed = paths.slice(0, this.fixedCount).map((path) => ({ ...path, parts: new Map() }));
-    this.#prefixes = new Set(plan.prefixes);
     for (const prefix of plan.prefixes) {
       const parts = prefix.split("#");
       this.#fixed.forEach((field, at) => field.parts.set(decodeValue(parts[at] ?? ""), `${parts[at]}#`));
     }
+    const combinations = this.#fixed.reduce((product, { parts }) => product * parts.size, 1);
+    const prefixes = new Set(plan.prefixes);
+    this.#prefixes = prefixes.size === combinations ? null : prefixes;
   }
 
   /** Returns a record's position; null unless it is in the ranges, behind `after`, and meets all conditions. */
   positionOf(id: string, doc: JsonObject): Position | null {
-    if (!this.#hasPrefix(id, doc) || !meetsAll(this.filters, id, doc)) return null;
+    if (!this.#hasFixedValues(id, doc) || !meetsAll(this.filters, id, doc)) return null;
+    if (this.#prefixes !== null && this.#prefixesOf(id, doc).isDisjointFrom(this.#prefixes)) return null;
     const position = this.orderOf(id, doc);
     return position !== null && this.isInBounds(position) && this.isBehindAfter(position) ? position : null;
   }
@@ -132,18 +136,24 @@ export class PreparedPlan {
     return { id, ...Object.fromEntries(names.map((name) => [name, doc[name]])) };
   }
 
-  #hasPrefix(id: string, doc: JsonObject): boolean {
+  /** It allocates nothing, because every live query tests every change. */
+  #hasFixedValues(id: string, doc: JsonObject): boolean {
+    for (const { names, isArray, parts } of this.#fixed) {
+      const value = valueAt(doc, id, names);
+      const hasValue = isArray ? elementsOf(value).some((element) => parts.has(element)) : parts.has(value);
+      if (!hasValue) return false;
+    }
+    return true;
+  }
+
+  /** Returns the combinations of a record's values that the fixed fields have. */
+  #prefixesOf(id: string, doc: JsonObject): Set<string> {
     let prefixes = [""];
     for (const { names, isArray, parts } of this.#fixed) {
       const value = valueAt(doc, id, names);
-      const found = new Set<string>();
-      for (const element of isArray ? elementsOf(value) : [value]) {
-        const part = parts.get(element);
-        if (part !== undefined) found.add(part);
-      }
-      if (found.size === 0) return false;
+      const found = new Set((isArray ? elementsOf(value) : [value]).flatMap((element) => parts.get(element) ?? []));
       prefixes = prefixes.flatMap((prefix) => Array.from(found, (part) => prefix + part));
     }
-    return prefixes.some((prefix) => this.#prefixes.has(prefix));
+    return new Set(prefixes);
   }
 }
