@@ -5,7 +5,7 @@
  * Invariants:
  * 1. **The client sets the pace.** The stream asks for an event only when the client has read the previous one. So it
  *    buffers at most one batch of changes.
- * 2. **A stream has one end, which frees its watch, timers and listeners at once.** The causes are: the client cancels,
+ * 2. **A stream has one end, which frees its watch, timer and listeners at once.** The causes are: the client cancels,
  *    or reads nothing for {@link stalledMs}; the cluster does not answer for the timeout; the events end or fail; the
  *    Clerk begins to close, or its server without a port is gone. None of them waits for the client.
  * 3. **It ends between two events, and never with an error.** An error would be uncaught in a Node server that uses
@@ -66,6 +66,9 @@ export interface StreamSource {
   readonly mustEnd: () => boolean;
 }
 
+/** Who acts next: the client must read, or the stream must send. */
+type Turn = "client" | "stream";
+
 /** It holds nothing until it is read, or {@link start} is called. */
 export class EventBody {
   readonly readable: ReadableStream<Uint8Array>;
@@ -76,10 +79,11 @@ export class EventBody {
   #startedMs: number | null = null;
   #isOpeningSent = false;
   #isFetching = false;
-  /** Runs until the next keepalive while the client waits, and until it counts as stalled otherwise. */
-  #clientTimer: Timer | undefined;
-  /** Runs until the next check that the cluster still answers. */
-  #clusterTimer: Timer | undefined;
+  #turn: Turn = "client";
+  /** When a keepalive is due, or the client counts as stalled, in monotonic milliseconds. */
+  #turnEndMs = Infinity;
+  /** Runs until the next check of the turn and the cluster. */
+  #timer: Timer | undefined;
   readonly #removeListeners: (() => void)[] = [];
 
   constructor(source: StreamSource) {
@@ -96,7 +100,7 @@ export class EventBody {
     }, { highWaterMark: 0 });
   }
 
-  /** Starts the timers and listeners that end the stream. It is idempotent. */
+  /** Starts the timer and listeners that end the stream. It is idempotent. */
   start(): void {
     if (this.#startedMs !== null) return;
     const { clerk, stop } = this.#source;
@@ -107,19 +111,18 @@ export class EventBody {
     stop.signal.addEventListener("abort", () => this.#end());
     this.#removeListeners.push(intake.onEnd(() => stop.abort()));
     if (server !== undefined) this.#removeListeners.push(server.onGone(() => stop.abort()));
-    this.#awaitClient();
-    this.#checkCluster(this.#startedMs);
+    this.#setTurn("client");
+    this.#check(this.#startedMs);
   }
 
   #pull(): void {
-    const { opening, feed, keepaliveMs } = this.#source;
     if (this.#isOpeningSent) {
-      this.#setClientTimer(keepaliveMs, () => this.#send(keepalive(feed)));
+      this.#setTurn("stream");
       if (!this.#isFetching) void this.#fetch();
       return;
     }
     this.#isOpeningSent = true;
-    this.#send(opening);
+    this.#send(this.#source.opening);
     this.start();
   }
 
@@ -135,32 +138,35 @@ export class EventBody {
 
   #send(event: string | Uint8Array): void {
     if (this.#controller === null) return;
-    // The timer comes first, because `enqueue` may call `pull`.
-    this.#awaitClient();
+    // This comes first, because `enqueue` may call `pull`.
+    this.#setTurn("client");
     this.#controller.enqueue(typeof event === "string" ? encoder.encode(event) : event);
   }
 
-  #awaitClient(): void {
-    this.#setClientTimer(stalledMs, () => this.#source.stop.abort());
+  #setTurn(turn: Turn): void {
+    const { clerk, keepaliveMs } = this.#source;
+    this.#turn = turn;
+    this.#turnEndMs = clerk.clock.monotonicMs() + (turn === "stream" ? keepaliveMs : stalledMs);
   }
 
-  #setClientTimer(delayMs: number, action: () => void): void {
-    this.#clientTimer?.cancel();
-    this.#clientTimer = this.#source.clerk.clock.after(delayMs, action);
-  }
-
-  /** A watch retries without limit. Ending the stream lets the client move to another node. */
-  #checkCluster(startedMs: number): void {
+  /** It runs at least once in the shortest turn. So no turn ends unnoticed, and an event needs no timer of its own. */
+  #check(startedMs: number): void {
     const { clerk: { clock }, feed, stop, timeoutMs, keepaliveMs, mustEnd } = this.#source;
+    const nowMs = clock.monotonicMs();
     const dueMs = feed.watch ? progressOf(feed.watch).dueMs : feed.reader?.dueMs() ?? startedMs;
-    const remainingMs = dueMs + timeoutMs - clock.monotonicMs();
-    if (remainingMs <= 0 || mustEnd()) return stop.abort();
-    this.#clusterTimer = clock.after(Math.min(remainingMs, keepaliveMs), () => this.#checkCluster(startedMs));
+    // A watch retries without limit. Ending the stream lets the client move to another node.
+    const outageMs = dueMs + timeoutMs;
+    if (nowMs >= outageMs || mustEnd()) return stop.abort();
+    if (nowMs >= this.#turnEndMs) {
+      if (this.#turn === "client") return stop.abort();
+      this.#send(keepalive(feed));
+    }
+    const delayMs = Math.min(outageMs - nowMs, this.#turnEndMs - nowMs, keepaliveMs, stalledMs);
+    this.#timer = clock.after(delayMs, () => this.#check(startedMs));
   }
 
   #end(): void {
-    this.#clientTimer?.cancel();
-    this.#clusterTimer?.cancel();
+    this.#timer?.cancel();
     for (const remove of this.#removeListeners) remove();
     this.#source.events.return().catch(() => {});
     this.#controller?.close();

@@ -152,7 +152,7 @@ for (const [name, withStore] of Object.entries(stores)) {
     assertGreater(await store.watches(), 0);
     const before = timers();
     await Promise.all(open.map((tab) => tab.close()));
-    assertLess(timers(), before - 3, "two timers of each stream");
+    assertLess(timers(), before - 1, "the timer of each stream");
     await assertNoWatch(store);
   });
 
