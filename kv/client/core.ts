@@ -43,6 +43,9 @@ type CoreOptions =
 /** A {@link FindQuery} as a collection sends it. */
 type PlannedQuery = Pick<FindQuery, "kind" | "key"> & { readonly plan: Plan; readonly atLogTime?: boolean };
 
+/** How long a client tries to cancel a long query, in milliseconds. */
+const cancelMs = 1_000;
+
 type QueryOptions = GetOptions & InternalCallOptions;
 
 /**
@@ -140,7 +143,7 @@ export abstract class ClientCore implements ClosableClient {
     const query = { kind: "find", key, plan: formatPlan(plan), atLogTime } as const;
     const { timeoutMs = this.defaultTimeoutMs, signal, consistency, isBookkeeping = false } = options;
     const startMs = this.clock.monotonicMs();
-    const first = await this.ask({ ...query, stage: "first" }, options, (answer) => answer);
+    const first = await this.ask({ ...query, stage: "first", id: 0 }, options, (answer) => answer);
     if (!isUnfinished(first)) return first;
     const leftMs = Math.max(1, Math.ceil(startMs + timeoutMs - this.clock.monotonicMs()));
     const waitMs = Math.min(leftMs, maxScanMs);
@@ -149,11 +152,13 @@ export abstract class ClientCore implements ClosableClient {
     const abort = (): void => timeout.abort(signal?.reason);
     if (signal?.aborted) abort();
     onAbort(signal, abort);
+    const id = Math.floor(this.random.next() * Number.MAX_SAFE_INTEGER);
     try {
       const stage = consistency === "stale" ? "longStale" : "long";
-      const answer = await this.longPoll({ ...query, stage }, { waitMs, signal: timeout.signal, isBookkeeping });
+      const answer = await this.longPoll({ ...query, stage, id }, { waitMs, signal: timeout.signal, isBookkeeping });
       if (!isUnfinished(answer)) return answer;
     } catch (error) {
+      if (timeout.signal.aborted) this.#cancel({ ...query, stage: "cancel", id });
       if (signal?.aborted || !timeout.signal.aborted) throw error;
     } finally {
       timer?.cancel();
@@ -164,6 +169,14 @@ export abstract class ClientCore implements ClosableClient {
       `Cannot query the records of ${quote(query.key)}: it has not finished in ${Math.min(timeoutMs, maxScanMs)} ms; ` +
         "narrow it with an index",
     );
+  }
+
+  /** Otherwise the node would finish the scan at the expense of later ones. If this fails, it does no more than that. */
+  #cancel(query: FindQuery): void {
+    const timeout = new AbortController();
+    const timer = this.clock.after(cancelMs, () => timeout.abort());
+    const end = (): void => timer.cancel();
+    this.longPoll(query, { waitMs: cancelMs, signal: timeout.signal, isBookkeeping: true }).then(end, end);
   }
 
   /** Returns the catalogs of the collections whose names begin with `prefix`. */

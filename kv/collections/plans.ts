@@ -208,14 +208,14 @@ function positionOf(after: Members, plan: Plan, fields: readonly string[]): Posi
   const { id } = after;
   const problem = nameProblem("the id", id as string);
   if (problem !== null) throw cannotQuery(`after is no record: ${problem}`);
+  const given = Object.fromEntries(Object.entries(after).filter(([, value]) => value !== undefined));
   for (const field of fields) {
     const [name = ""] = field.split(/[.[]/);
     // A record that the query has returned would lack the field, which must not count as null.
-    const isOmitted = after[name] === undefined && plan.select?.includes(name) === false;
+    const isOmitted = !Object.hasOwn(given, name) && plan.select?.includes(name) === false;
     if (isOmitted) throw cannotQuery(`after lacks ${quote(name)}, which orders the records; add it to select`);
   }
   if (plan.prefixes.length === 0) return null;
-  const given = Object.fromEntries(Object.entries(after).filter(([, value]) => value !== undefined));
   const position = new PreparedPlan(plan).orderOf(id as string, given);
   if (position !== null) return position;
   throw cannotQuery(

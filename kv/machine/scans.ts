@@ -94,6 +94,7 @@ export class WaitingScans {
   readonly #state: ReadableState;
   readonly #queue: ScanQueue;
   readonly #polls: LongPolls;
+  readonly #queries = new Map<LongPoll, FindQuery>();
   /** Ends each job at once. A job outlives its poll while it releases its view. */
   readonly #aborts = new Set<() => void>();
 
@@ -105,7 +106,8 @@ export class WaitingScans {
 
   /** See `Waiting.wait`. The answer is "unfinished" if the time runs out. */
   wait(query: FindQuery, waiter: Waiter<KvAnswer>, current: KvAnswer = { kind: "unfinished" }): boolean {
-    if (!("kind" in current) || current.kind !== "unfinished") {
+    if (query.stage === "cancel") this.#cancel(query);
+    if (query.stage === "cancel" || !("kind" in current) || current.kind !== "unfinished") {
       waiter.answer(current);
       return true;
     }
@@ -114,7 +116,12 @@ export class WaitingScans {
     let isHeld = true;
     const poll: LongPoll = {
       ...waiter,
-      release: () => isHeld = false,
+      release: () => {
+        isHeld = false;
+        this.#queries.delete(poll);
+        // Only the limit on polls bounds the queue.
+        if (!scan.isPinned) abort();
+      },
       answer: (isClosing) => waiter.answer(isClosing ? null : answer ?? { kind: "unfinished" }),
     };
     const job: Job = () => {
@@ -134,6 +141,7 @@ export class WaitingScans {
       scan.abandon();
     };
     if (!this.#polls.hold(poll)) return false;
+    this.#queries.set(poll, query);
     this.#aborts.add(abort);
     this.#queue.add(job);
     return true;
@@ -143,6 +151,10 @@ export class WaitingScans {
   close(): void {
     this.#polls.close();
     for (const abort of this.#aborts) abort();
+  }
+
+  #cancel({ key, id }: FindQuery): void {
+    for (const [poll, held] of this.#queries) if (held.id === id && held.key === key) this.#polls.answer(poll);
   }
 }
 
@@ -162,6 +174,10 @@ class PinnedScan {
     this.#state = state;
     this.#query = query;
     this.#expiredByMs = expiredByMs;
+  }
+
+  get isPinned(): boolean {
+    return this.#scan !== null;
   }
 
   /** Returns null if there are more. */

@@ -4,7 +4,14 @@
  *
  * @module
  */
-import { maxKeyBytes, maxPageKeys, maxQueryBytes, maxQueryConditions, maxQueryRanges } from "../limits.ts";
+import {
+  maxKeyBytes,
+  maxPageKeys,
+  maxQueryBytes,
+  maxQueryConditions,
+  maxQueryFields,
+  maxQueryRanges,
+} from "../limits.ts";
 import { isObject, parseJson } from "../state/collections/index_keys.ts";
 import type { Operator, Plan } from "../state/query/plan.ts";
 import { recordsKey } from "./collections.ts";
@@ -21,11 +28,17 @@ export interface FindQuery {
   readonly plan: string;
   /** If true, records expire only by the time of the log, as a watch sees it, and never by a node's clock. */
   readonly atLogTime: boolean;
-  /** After "unfinished", the query is repeated as a long poll, in the stage "long", or "longStale" for a stale read. */
+  /**
+   * After "unfinished", the query is repeated as a long poll, in the stage "long", or "longStale" for a stale read. A
+   * long poll in the stage "cancel" ends the one with the same key and id.
+   */
   readonly stage: typeof stages[number];
+  /** A random number; 0 in the first stage. */
+  readonly id: number;
 }
 
-const stages = ["first", "long", "longStale"] as const;
+const stages = ["first", "long", "longStale", "cancel"] as const;
+const idLimits = { name: "id", min: 0, max: Number.MAX_SAFE_INTEGER };
 const planText: TextLimits = { name: "the query as JSON", min: 0, max: maxQueryBytes };
 
 /** Returns a plan as JSON. Equal plans have the same text. */
@@ -98,12 +111,15 @@ const checks: Record<keyof Plan, (value: unknown, plan: Record<string, unknown>)
 
 /** Returns which limit on a query's size a plan exceeds, or null. */
 export function planSizeProblem(plan: Plan, text: string = formatPlan(plan)): string | null {
-  const { prefixes, where } = plan;
+  const { prefixes, where, select } = plan;
   if (prefixes.length > maxQueryRanges) {
     return `equals selects ${prefixes.length} ranges; use at most ${maxQueryRanges}`;
   }
   if (where.length > maxQueryConditions) {
     return `where has ${where.length} conditions; use at most ${maxQueryConditions}`;
+  }
+  if (select !== null && select.length > maxQueryFields) {
+    return `select has ${select.length} fields; use at most ${maxQueryFields}`;
   }
   return textProblem(text, planText);
 }
@@ -135,5 +151,6 @@ export function findFields(io: Fields, it: FindQuery): FindQuery {
   // It is undefined while the fields are only counted.
   if (plan !== undefined) parsePlan(plan);
   const atLogTime = io.boolean(it.atLogTime, "atLogTime");
-  return { kind: "find", key, plan, atLogTime, stage: io.choice(it.stage, stages, "stage") };
+  const stage = io.choice(it.stage, stages, "stage");
+  return { kind: "find", key, plan, atLogTime, stage, id: io.integer(it.id, idLimits) };
 }

@@ -30,10 +30,12 @@ export const costs = {
   entry: 2,
   filter: 1 / 4,
   lookup: 4,
-  record: 3,
+  record: 2,
+  /** See `MemberReader.steps`. */
+  step: 1 / 64,
   /** Of a byte that is skipped or copied, parsed, or turned into index entries. */
   scannedByte: 1 / 256,
-  parsedByte: 1 / 64,
+  parsedByte: 1 / 32,
   indexedByte: 1 / 8,
 } as const;
 
@@ -111,8 +113,11 @@ export class Matcher {
   /** Returns the selected fields of a record. Anything but a JSON object stays as it is, so that the client reports it. */
   project(record: BorrowedEntry): Value {
     this.spent += costs.record + costs.scannedByte * record.bytes;
-    const isWhole = this.#selected === null || (!this.#source.isChecked && this.#parse(record) === null);
-    return isWhole ? valueOf(record) : this.#selected.pick(storedOf(record));
+    const selected = this.#selected;
+    if (selected === null || (!this.#source.isChecked && this.#parse(record) === null)) return valueOf(record);
+    const json = selected.pick(storedOf(record));
+    this.spent += costs.step * selected.steps;
+    return json;
   }
 
   #assign(filter: Filter): void {
@@ -166,7 +171,7 @@ export class Matcher {
     if (record === undefined) return noFields;
     if (!this.#source.isChecked) return this.#parse(record) ?? noFields;
     const doc = reader.parse(storedOf(record));
-    this.spent += costs.record + costs.scannedByte * reader.scannedLength;
+    this.spent += costs.record + costs.scannedByte * reader.scannedLength + costs.step * reader.steps;
     return doc;
   }
 

@@ -29,10 +29,15 @@ const maxTailShare = 1 / 2;
 /** By this many units, the values in a tail may be longer than those of the earlier object. */
 const tailSlack = 128;
 
+/** What these cost, if looking at one unit of text is a step. */
+const stepsOf = { quote: 3, wantedName: 3, parsedUnit: 2, decodedName: 200 } as const;
+
 /** Finds the members with certain names. */
 export class MemberReader {
   /** How much of the last object was read. */
   scannedLength = 0;
+  /** The work on the last object, apart from native searches. Arrays and short members take far more than strings. */
+  steps = 0;
   readonly #names: readonly string[];
   /** Each name as JSON, with its colon. */
   readonly #labels: readonly string[];
@@ -64,7 +69,9 @@ export class MemberReader {
       const start = this.#starts[place] as number;
       if (start === 0) continue;
       const name = this.#names[place] as string;
-      const value = parseValue(json, text, start, this.#ends[place] as number);
+      const end = this.#ends[place] as number;
+      this.steps += stepsOf.parsedUnit * (end - start);
+      const value = parseValue(json, text, start, end);
       if (name === "__proto__") Object.defineProperty(doc, name, { value, enumerable: true });
       else doc[name] = value;
     }
@@ -90,6 +97,7 @@ export class MemberReader {
    */
   #find(json: JsonText): string {
     this.scannedLength = 0;
+    this.steps = stepsOf.wantedName * this.#names.length;
     if (this.#tailLength < maxTailShare * json.length) {
       const tail = textOf(json, json.length - this.#tailLength);
       const separator = tail.indexOf(this.#anchor);
@@ -126,11 +134,13 @@ export class MemberReader {
       let place: number | undefined;
       if (text.charCodeAt(nameEnd) === quote) place = this.#placeOfPlain(text, at + 1, nameEnd++);
       else {
-        nameEnd = endOfString(text, at);
+        this.steps += stepsOf.decodedName;
+        nameEnd = this.#endOfString(text, at);
         place = this.#places.get(JSON.parse(sliceOf(json, text, at, nameEnd)));
       }
       const start = skipSpace(text, skipSpace(text, nameEnd) + 1);
-      const end = endOfValue(text, start);
+      const end = this.#endOfValue(text, start);
+      this.steps += start - at;
       if (place !== undefined) {
         this.#starts[place] = start;
         this.#ends[place] = end;
@@ -138,6 +148,31 @@ export class MemberReader {
       at = skipSpace(text, end);
       if (text.charCodeAt(at) !== comma) break;
       at = skipSpace(text, at + 1);
+    }
+    return at;
+  }
+
+  /** `start` is at the opening quote. */
+  #endOfString(text: string, start: number): number {
+    for (let at = text.indexOf('"', start + 1); at >= 0; at = text.indexOf('"', at + 1)) {
+      this.steps += stepsOf.quote;
+      if (!isEscaped(text, at)) return at + 1;
+    }
+    return text.length;
+  }
+
+  #endOfValue(text: string, start: number): number {
+    if (text.charCodeAt(start) === quote) return this.#endOfString(text, start);
+    let depth = 0;
+    let at = start;
+    while (at < text.length) {
+      this.steps++;
+      const unit = text.charCodeAt(at);
+      const isClosing = unit === closeBrace || unit === closeBracket;
+      if (depth === 0 && (isClosing || unit === comma || unit <= space)) break;
+      if (isClosing) depth--;
+      else if (unit === openBrace || unit === openBracket) depth++;
+      at = unit === quote ? this.#endOfString(text, at) : at + 1;
     }
     return at;
   }
@@ -170,29 +205,6 @@ function isEscaped(text: string, at: number): boolean {
 function skipSpace(text: string, start: number): number {
   let at = start;
   while (at < text.length && text.charCodeAt(at) <= space) at++;
-  return at;
-}
-
-/** `start` is at the opening quote. */
-function endOfString(text: string, start: number): number {
-  for (let at = text.indexOf('"', start + 1); at >= 0; at = text.indexOf('"', at + 1)) {
-    if (!isEscaped(text, at)) return at + 1;
-  }
-  return text.length;
-}
-
-function endOfValue(text: string, start: number): number {
-  if (text.charCodeAt(start) === quote) return endOfString(text, start);
-  let depth = 0;
-  let at = start;
-  while (at < text.length) {
-    const unit = text.charCodeAt(at);
-    const isClosing = unit === closeBrace || unit === closeBracket;
-    if (depth === 0 && (isClosing || unit === comma || unit <= space)) break;
-    if (isClosing) depth--;
-    else if (unit === openBrace || unit === openBracket) depth++;
-    at = unit === quote ? endOfString(text, at) : at + 1;
-  }
   return at;
 }
 

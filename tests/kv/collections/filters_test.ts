@@ -1,7 +1,7 @@
 /** What `query_model.ts` does not reach: the checks of a query, its cursors, and what a transaction's filter guards. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { collection, transact } from "../../../kv/collections/mod.ts";
-import { maxQueryBytes, maxQueryConditions, maxQueryRanges } from "../../../kv/limits.ts";
+import { maxQueryBytes, maxQueryConditions, maxQueryFields, maxQueryRanges } from "../../../kv/limits.ts";
 import { KvServer } from "../../../mod.ts";
 import { slow } from "../../support/slow.ts";
 import { setThresholds } from "../../support/thresholds.ts";
@@ -57,10 +57,17 @@ test("a wrong filter is refused with its name, before anything is sent", async (
   assertEquals(requests, []);
 });
 
+test("after must have a field that is named like a member of every object", async (_, { clerk }) => {
+  const cars = collection(clerk, "{q}/cars", { indexes: { byMaker: ["constructor"] } });
+  const { message } = await errorOf(cars.list({ index: "byMaker", select: [], after: { id: "a" } }));
+  assertMatch(message, /after lacks "constructor"/);
+});
+
 test("a query works at its limits", async (users) => {
   await users.insertMany([member("a", 1), member("b", 2)]);
   const queries = [
     { where: conditions(maxQueryConditions) },
+    { select: ["email", ...numbers(maxQueryFields - 1).map(String)] },
     { index: "byTeam", equals: ["red", { in: numbers(maxQueryRanges) }] },
     { where: { email: { not: "x".repeat(maxQueryBytes - 300) } } },
   ];

@@ -1,5 +1,5 @@
 /** Queries that take several slices, beside the store's other features. `tests/kv/state/query/` checks their results. */
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertLess, assertStringIncludes } from "@std/assert";
 import { collection } from "../../../kv/collections/mod.ts";
 import { WaitingScans } from "../../../kv/machine/scans.ts";
 import type { KeyCalls } from "../../../mod.ts";
@@ -96,6 +96,35 @@ test("a timeout and an abort end the call with their own codes", async (cluster,
   assertEquals(await counting, "aborted");
   assertEquals(await items.count({ ...even, timeoutMs: Infinity }), 150);
 });
+
+for (const isSharded of [false, true]) {
+  const title = `long queries: ${isSharded ? "with shards, " : ""}aborted ones do not delay the others`;
+  (isSharded ? slow : Deno).test(title, async () => {
+    using _ = setThresholds({ ...thresholds, "kvScans.running": 2 });
+    await inQueueWorld(
+      async ({ clerk }) => {
+        const { clock } = clerk;
+        const items = await filled(clerk, 300);
+        const durationOf = async (counting: Promise<number>): Promise<number> => {
+          const startMs = clock.monotonicMs();
+          assertEquals(await counting, 150);
+          return clock.monotonicMs() - startMs;
+        };
+        const aloneMs = await durationOf(items.count(even));
+        const controller = new AbortController();
+        const aborted = Array.from({ length: 4 }, () => outcomeOf(items.count({ ...even, signal: controller.signal })));
+        const last = durationOf(items.count(even));
+        using scans = countScans();
+        while (scans.calls < 5) await sleep(clock, 1);
+        controller.abort();
+        assertEquals(new Set(await Promise.all(aborted)), new Set(["aborted"]));
+        assertLess(await last, 2 * aloneMs);
+      },
+      isSharded,
+      { cost: { unitMs: 1, maxTurnUnits: Infinity } },
+    );
+  });
+}
 
 test("a graceful close waits for it", async (cluster) => {
   const clerk = cluster.client();

@@ -24,7 +24,7 @@ const all: Plan = {
 };
 
 const findOf = (plan: Plan, stage: FindQuery["stage"] = "first"): FindQuery => (
-  { kind: "find", key: "c/", plan: formatPlan(plan), atLogTime: false, stage }
+  { kind: "find", key: "c/", plan: formatPlan(plan), atLogTime: false, stage, id: 0 }
 );
 
 /** Starts a long poll. `answer` is undefined until it ends. */
@@ -222,6 +222,25 @@ function countPins(): Disposable & { count: number } {
   return pins;
 }
 
+Deno.test("scan: a slice reads fewer records if they are slow to read", () => {
+  using _ = setThresholds({ "kvScan.sliceWork": 100 });
+  const filter: Plan = { ...all, where: [{ path: "a", operator: "in", values: [1] }] };
+  const firstSliceOf = (doc: object, plan: Plan): unknown => {
+    const driver = new Driver(12);
+    driver.declare("c", by("n"));
+    driver.run(...listOf(8, (at) => put(`c/${at}`, doc)));
+    return (driver.machine.query(findOf(plan)) as FoundAnswer).kind;
+  };
+  const members = (count: number, name: string) => Object.fromEntries(listOf(count, (at) => [name + at, 0]));
+  const long = "x".repeat(3_000);
+  const slow = [{ b: listOf(1_500, () => 0) }, { b: '"'.repeat(1_500) }, members(300, "b"), members(20, "é"), {
+    a: long,
+  }];
+  assertEquals(firstSliceOf({ b: long }, filter), "found");
+  for (const doc of slow) assertEquals(firstSliceOf(doc, filter), "unfinished");
+  assertEquals(firstSliceOf({}, { ...all, select: listOf(1_000, String) }), "unfinished");
+});
+
 Deno.test("scan: a malformed or oversized plan is refused with the name of its part", () => {
   const condition = { path: "a", operator: "in", values: [1] };
   const wrong: [change: object, named: string][] = [
@@ -238,6 +257,7 @@ Deno.test("scan: a malformed or oversized plan is refused with the name of its p
     [{ after: undefined }, "after"],
     [{ where: listOf(101, () => condition) }, "101 conditions"],
     [{ index: specOf(by("a")), prefixes: listOf(1_001, encodeValue) }, "1001 ranges"],
+    [{ select: listOf(1_001, String) }, "1001 fields"],
   ];
   for (const [change, named] of wrong) {
     assertThrows(() => parsePlan(JSON.stringify({ ...all, ...change })), ShapeError, named);
