@@ -38,20 +38,20 @@ export const collectionTrials: readonly Trial[] = [{
   async run(target) {
     const clerk = clerkOf(target);
     const rows = collection(clerk, "{rows}", { indexes: { n: ["n"] } });
-    await rows.insertMany(keysOf("", 10_500).map((id) => ({ id, n: id })));
+    await rows.insertMany(keysOf("", 14_000).map((id) => ({ id, n: id })));
     const ranges = (count: number) => ({ index: "n", equals: [{ in: keysOf("", count) }] }) as const;
     const conditions = (count: number) => Object.fromEntries(keysOf("f", count).map((name) => [name, null]));
     const uuids = (length: number) => ({ n: { not: { in: Array.from({ length }, () => crypto.randomUUID()) } } });
     assertEquals(await rows.count(ranges(1_000)), 1_000);
-    assertEquals(await rows.count({ where: conditions(100) }), 10_500);
-    assertEquals(await rows.count({ where: uuids(25_000) }), 10_500);
+    assertEquals(await rows.count({ where: conditions(100) }), 14_000);
+    assertEquals(await rows.count({ where: uuids(25_000) }), 14_000);
     assertEquals((await rows.list({ select: keysOf("f", 1_000), limit: 10_000 })).records.length, 10_000);
     await assertInvalid(rows.count(ranges(1_001)), "1001 ranges");
     await assertInvalid(rows.count({ where: conditions(101) }), "101 conditions");
     await assertInvalid(rows.count({ where: uuids(27_000) }), "the query as JSON");
     await assertInvalid(rows.list({ select: keysOf("f", 1_001) }), "1001 fields");
     await assertInvalid(transact(clerk, (tx) => rows.count({ where: { n: "1" }, tx })), "examines over 10000");
-    return "queries with 1,000 ranges, 100 conditions, 25,000 UUIDs and 1,000 fields, on 10,500 records";
+    return "queries with 1,000 ranges, 100 conditions, 25,000 UUIDs and 1,000 fields, on 14,000 records";
   },
 }, {
   name: "collections/long-queries",
@@ -61,11 +61,12 @@ export const collectionTrials: readonly Trial[] = [{
     const rows = collection(clerkOf(target), "{scanned}");
     await rows.insertMany(keysOf("", 50_000).map((id, n) => ({ id, isEven: n % 2 === 0 })));
     const count = () => rows.count({ where: { isEven: true }, timeoutMs: Infinity }).catch(({ code }) => code);
-    const outcomes = await times(1_200, 1_200, count);
+    // A client tries each of the three nodes.
+    const outcomes = await times(4_000, 4_000, count);
     const finished = outcomes.filter((outcome) => outcome === 25_000).length;
     assertEquals(new Set(outcomes).difference(new Set(["timeout"])), new Set([25_000, "overloaded"]));
     assertEquals(await count(), 25_000);
-    return `of 1,200 filtered counts of 50,000 records at once, ${finished} finish; the rest time out or are refused`;
+    return `of 4,000 filtered counts of 50,000 records at once, ${finished} finish; the rest time out or are refused`;
   },
 }, {
   name: "collections/transact",
