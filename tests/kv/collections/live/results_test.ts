@@ -69,6 +69,16 @@ test("a live page shows a record beyond its rows only in its turn", async (users
   assertEquals(await nextIds(live), ["u11"]);
 });
 
+test("a live page reads the rows again that it has dropped", async (users, world) => {
+  await users.insert(user(50));
+  await using live = users.live({ ...red, limit: 1 });
+  await live.next();
+  await users.insertMany(numbers(11).map((n) => user(n)));
+  assertEquals(await nextIds(live), ["u0"]);
+  await transact(world.clerk, (tx) => Promise.all(numbers(11).map((n) => users.delete(`u${n}`, { tx }))));
+  assertEquals(await nextIds(live), ["u50"]);
+});
+
 test("a live query shows a transaction whole, even if it comes in several replies", async (users, world) => {
   using _ = setThresholds({ "kvWatches.answerChanges": 1 });
   await users.insert(user(1));
