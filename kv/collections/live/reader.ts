@@ -32,7 +32,7 @@ export class Reader implements LiveReader, ViewListener {
   }
 
   dueMs(): number {
-    return this.#view?.dueMs ?? Infinity;
+    return this.#view?.dueMsOf(this) ?? Infinity;
   }
 
   next(): Promise<Result | null> {

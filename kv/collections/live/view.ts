@@ -57,8 +57,9 @@ export class View {
   }
 
   /** See `LiveReader.dueMs`. */
-  get dueMs(): number {
-    return Math.min(this.#readingSinceMs, progressOf(this.#feed.watch()).dueMs);
+  dueMsOf(listener: ViewListener): number {
+    const needsRead = this.#rows === null || this.#joiners.has(listener);
+    return Math.min(needsRead ? this.#readingSinceMs : Infinity, progressOf(this.#feed.watch()).dueMs);
   }
 
   join(listener: ViewListener): void {
@@ -77,12 +78,9 @@ export class View {
   /** Applies the changes of one or more whole commands. */
   apply(changes: readonly Change[]): void {
     for (const change of changes) this.#missed?.set(change.id, change);
-    try {
+    this.#update(() => {
       if (this.#rows?.apply(changes)) this.#show(this.#rows);
-    } catch (error) {
-      // One bad record must not end the other views.
-      this.fail(error);
-    }
+    });
   }
 
   /** Replaces the rows with those of a new read. */
@@ -95,6 +93,15 @@ export class View {
     for (const listener of [...this.#listeners, ...this.#joiners]) listener.onError(error);
   }
 
+  /** A bad record ends this view, but no other. */
+  #update(change: () => void): void {
+    try {
+      change();
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
   #startReading(): void {
     if (this.#readingSinceMs === Infinity) void this.#readWhileNeeded();
   }
@@ -102,16 +109,19 @@ export class View {
   async #readWhileNeeded(): Promise<void> {
     const { clerk } = this.#source.store;
     const { signal } = this.#ended;
-    try {
-      while (!signal.aborted && (this.#rows === null || this.#joiners.size > 0)) {
-        this.#readingSinceMs = clerk.clock.monotonicMs();
+    while (!signal.aborted && (this.#rows === null || this.#joiners.size > 0)) {
+      this.#readingSinceMs = clerk.clock.monotonicMs();
+      try {
         await this.#read();
+      } catch (error) {
+        this.#missed = null;
+        await coreOf(clerk).lifetime.outlastStop(signal);
+        // While the rows follow the watch, only the joiners need a read.
+        if (this.#rows === null) this.fail(error);
+        else for (const joiner of [...this.#joiners]) joiner.onError(error);
       }
-      this.#readingSinceMs = Infinity;
-    } catch (error) {
-      await coreOf(clerk).lifetime.outlastStop(signal);
-      this.fail(error);
     }
+    this.#readingSinceMs = Infinity;
   }
 
   async #read(): Promise<void> {
@@ -125,10 +135,12 @@ export class View {
     const rows = new Rows(this.#source, await store.read(withSpareRows(plan), this.#ended.signal));
     this.#missed = null;
     this.#rows = rows;
-    // The missed changes may call for the next read, again and again. So each read is shown first.
-    if (rows.index >= this.#shownIndex) this.#show(rows);
-    if (watch !== this.#feed.watch()) this.#rows = null;
-    else if (rows.apply(missed.values())) this.#show(rows);
+    this.#update(() => {
+      // The missed changes may call for the next read, again and again. So each read is shown first.
+      if (rows.index >= this.#shownIndex) this.#show(rows);
+      if (watch !== this.#feed.watch()) this.#rows = null;
+      else if (rows.apply(missed.values())) this.#show(rows);
+    });
     for (const joiner of joiners) this.#admit(joiner);
   }
 

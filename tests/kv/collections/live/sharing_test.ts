@@ -2,6 +2,7 @@
 import { assertEquals, assertNotStrictEquals, assertStrictEquals } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { liveControlsOf } from "../../../../kv/client/watches/live_controls.ts";
+import { ClerkError } from "../../../../mod.ts";
 import { numbers } from "../../client/queue/world.ts";
 import { afterEach, outcomeOf, red, requestsOf, test, testBoth, usersOf } from "../shop.ts";
 import { nextIds, resultsOf, settle, user, Watches } from "./support.ts";
@@ -110,6 +111,23 @@ test("a new reader's read pauses no other, and takes no result back", async (use
   answer.resolve();
   await settle(world);
   assertEquals([results, early, late.flat(), reads], [["", "u1"], ["u1"], Array(5).fill("u1"), 2]);
+});
+
+test("a new reader's slow or failed read ends no other", async (users, world) => {
+  await users.sync();
+  const [running, joiner] = numbers(2).map(() => liveControlsOf(users.live(red))!.open());
+  await running!.next();
+  const answer = Promise.withResolvers<void>();
+  afterEach(world.clerk, "ask", () => answer.promise);
+  const outcome = outcomeOf(joiner!.next());
+  await settle(world);
+  const nowMs = world.clerk.clock.monotonicMs();
+  assertEquals([running!.dueMs() < nowMs, joiner!.dueMs() < nowMs], [false, true]);
+  answer.reject(new ClerkError("timeout", "planned"));
+  assertEquals(await outcome, "timeout");
+  await usersOf(world.clerkOn("writer")).insert(user(1));
+  assertEquals(JSON.parse((await running!.next())!.json), { records: [user(1)] });
+  running!.close();
 });
 
 test("a reader that joins during a read waits for the next one", async (users, world) => {
