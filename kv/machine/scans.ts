@@ -37,7 +37,7 @@ export function findAtOnce(state: ReadableState, query: FindQuery): KvAnswer {
   const { expiredByMs } = state.live;
   const source = sourceOf(state, key, plan.index, expiredByMs);
   if (source === null) return { kind: "noIndex" };
-  const scan = stage === "first" ? new Scan(source, plan) : null;
+  const scan = stage === "first" ? new Scan(source, plan, query.atLogTime) : null;
   const result = scan?.runSlice(firstSliceSize) ?? null;
   const workBytes = Math.ceil((scan?.sliceShare ?? 0) * replyThresholds.bytes);
   if (result === null) return { kind: "unfinished", workBytes, expiredByMs };
@@ -207,7 +207,7 @@ class PinnedScan {
     if (source === null) return { kind: "noIndex" };
     this.#views = source.views;
     this.#index = state.history.index;
-    this.#scan = new Scan(source, plan);
+    this.#scan = new Scan(source, plan, this.#query.atLogTime);
     this.sliceShare = source.records.size / keysPinnedPerSlice;
     return null;
   }

@@ -26,7 +26,10 @@ export interface FindQuery {
   readonly key: string;
   /** See {@link formatPlan}. */
   readonly plan: string;
-  /** If true, records expire only by the time of the log, as a watch sees it, and never by a node's clock. */
+  /**
+   * For a live query. Records expire only by the time of the log, as a watch sees it, and never by a node's clock. A page
+   * that ends at its size also has the next record, without which any change might let that one fit.
+   */
   readonly atLogTime: boolean;
   /**
    * After "unfinished", the query is repeated as a long poll, in the stage "long", or "longStale" for a stale read. A

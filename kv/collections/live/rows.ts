@@ -121,8 +121,7 @@ export class Rows {
       this.#index = Math.max(this.#index, change.index);
       const wasRemoved = this.#remove(change.id);
       const wasInserted = this.#insert(change);
-      // Where the read has ended at the size of a page, any change may let the unknown next record fit.
-      if (wasRemoved || wasInserted || this.#isShort) isAffected = true;
+      if (wasRemoved || wasInserted) isAffected = true;
     }
     return isAffected;
   }
@@ -131,8 +130,7 @@ export class Rows {
   page(): Row[] | null {
     const rows = this.#rows;
     const length = this.#pageLength();
-    const isAsRead = this.#index === this.#readIndex;
-    if (length === rows.length && this.#isShort && !isAsRead) return null;
+    if (length === rows.length && this.#isShort) return null;
     const dropped = rows.splice(length + thresholds.spareRows);
     for (const { id } of dropped) this.#byId.delete(id);
     if (dropped.length > 0) this.#end = (rows.at(-1) as Row).position;

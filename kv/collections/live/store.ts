@@ -16,6 +16,9 @@ export interface RecordStore {
   readonly prefix: string;
   /** Throws "wrongType" for a key that predates the collection, and holds no JSON object. */
   parse(id: string, stored: Value): JsonObject;
-  /** A linearizable read, which waits out outages. No clock expires a record, because no watch would report that. */
+  /**
+   * A linearizable read, which waits out outages. No clock expires a record, because no watch would report that. A page
+   * that ends at its size has one record more.
+   */
   read(plan: Plan, signal: AbortSignal): Promise<FoundAnswer>;
 }

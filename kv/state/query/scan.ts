@@ -46,9 +46,12 @@ export class Scan {
   readonly #prepared: PreparedPlan;
   readonly #matcher: Matcher;
   readonly #slices: Generator<void, ScanResult>;
+  readonly #hasSpare: boolean;
   #sliceEnd = 0;
 
-  constructor(source: Source, plan: Plan) {
+  /** With `hasSpare`, a page that ends at its size also has the first record that does not fit. */
+  constructor(source: Source, plan: Plan, hasSpare = false) {
+    this.#hasSpare = hasSpare;
     this.#source = source;
     // A count is the same in both directions, and cheaper forward.
     this.#prepared = new PreparedPlan(plan.limit === 0 && plan.after === null ? { ...plan, reverse: false } : plan);
@@ -122,12 +125,12 @@ export class Scan {
         count++;
         continue;
       }
-      if (count === limit) return { records, cursor, count };
+      if (count === limit || (count > 1 && exceedsPage(bytes))) return { records, cursor, count };
       const record = matcher.recordAt(at);
       if (record === undefined) continue;
       const value = matcher.project(record);
       bytes += pageBytesOf(position, value);
-      if (count > 0 && exceedsPage(bytes)) return { records, cursor, count };
+      if (count > 0 && exceedsPage(bytes) && !this.#hasSpare) return { records, cursor, count };
       records.push({ id, order: position.slice(0, -id.length), version: record.version, value });
       cursor = position;
       count++;

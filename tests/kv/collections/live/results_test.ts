@@ -79,6 +79,22 @@ test("a live page reads the rows again that it has dropped", async (users, world
   assertEquals(await nextIds(live), ["u50"]);
 });
 
+test("a live page that ends at its size reads only when a further record may fit", async (users, world) => {
+  using _ = setThresholds({ "kvFoundPage.bytes": 250 });
+  const writer = usersOf(world.clerkOn("writer"));
+  await writer.insertMany(numbers(6).map((n) => user(n)));
+  await writer.sync();
+  const results = resultsOf(users.live({ limit: 5, where: { team: "red" } }));
+  await settle(world);
+  const requests = requestsOf(world.clerk);
+  for (const record of [user(7), user(8, "blue"), user(5, "blue"), { ...user(0), email: "x" }]) {
+    await writer.put(record).then(() => settle(world));
+  }
+  assertEquals([results, requests], [["u0,u1,u2", "u0,u1,u2"], []]);
+  await writer.delete("u1").then(() => settle(world));
+  assertEquals([results.slice(2), requests.length], [["u0,u2,u3"], 1]);
+});
+
 test("a live query shows a transaction whole, even if it comes in several replies", async (users, world) => {
   using _ = setThresholds({ "kvWatches.answerChanges": 1 });
   await users.insert(user(1));
@@ -170,7 +186,7 @@ slow.test("collections: a live result ends at 4 MiB, as a page does", () =>
     await put("e", 1_000);
     await check("a,b,c,d");
     assertEquals(selected.at(-1), "a,b,c,d,e");
-    // After the read of a further reader, the view lacks the record that does not fit.
+    // A further reader replaces the rows with those of a read.
     resultsOf(files.live());
     await check("a,b,c,d");
     await put("e", 1);
