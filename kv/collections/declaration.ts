@@ -70,11 +70,7 @@ export function collection<
 ): Collection<Input, Fields, Unique, Other> {
   assertClerk("collection()", clerk);
   checkDeclaration("collection()", options);
-  const problem = nameProblem("the name", name);
-  if (problem !== null) throw refuse(problem);
-  // On a ShardClerk, untagged keys would share a shard by chance, so that only some writes fail.
-  const lacksTag = coreOf(clerk).isSharded && tagOf(name) === null;
-  if (lacksTag) throw new ClerkError("crossShard", `Cannot declare ${quote(name)}: add a hash tag, as in "{a}/users"`);
+  checkName(clerk, name);
   const schema = options.schema ?? typed();
   if (typeof schema["~standard"]?.validate !== "function") throw refuse("the schema is no Standard Schema");
 
@@ -88,4 +84,13 @@ export function collection<
     }
   }
   return new Collection(new Handle(clerk, name, schema, [...declared.values()]));
+}
+
+/** Throws unless a collection can have this name. */
+export function checkName(clerk: KeyCalls, name: string): void {
+  const problem = nameProblem("the name", name);
+  if (problem !== null) throw refuse(problem);
+  // On a ShardClerk, untagged keys would share a shard by chance, so that only some writes fail.
+  const lacksTag = coreOf(clerk).isSharded && tagOf(name) === null;
+  if (lacksTag) throw new ClerkError("crossShard", `Cannot declare ${quote(name)}: add a hash tag, as in "{a}/users"`);
 }

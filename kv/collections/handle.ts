@@ -42,9 +42,12 @@ export class Handle {
   readonly indexes: readonly Index[];
   /** The indexes that the store must keep before this program inserts or changes a record. */
   readonly unique: readonly Index[];
+  /** False for a tool that has only found the indexes in the store: it must not bring back a dropped one. */
+  readonly mayBuild: boolean;
   #unsynced: readonly Index[];
 
-  constructor(clerk: KeyCalls, name: string, schema: Schema, indexes: readonly Index[]) {
+  constructor(clerk: KeyCalls, name: string, schema: Schema, indexes: readonly Index[], mayBuild = true) {
+    this.mayBuild = mayBuild;
     this.clerk = clerk;
     this.name = name;
     this.records = `${name}/`;

@@ -1,0 +1,25 @@
+/**
+ * Opens a collection for a tool that lacks its declaration. The store knows an index only by its fields, so they are its
+ * name here, as in "project,updated".
+ *
+ * @module
+ */
+import { loadState } from "./builder.ts";
+import { Call } from "./call.ts";
+import { checkName } from "./declaration.ts";
+import { Handle, indexOf } from "./handle.ts";
+import { typed } from "./schema.ts";
+import type { CallOptions, KeyCalls } from "../client/mod.ts";
+import type { Definition } from "../state/collections/index_keys.ts";
+
+/** Returns a collection with the ready indexes of its catalog, or null if it has no catalog. */
+export async function openStored(clerk: KeyCalls, name: string, options: CallOptions = {}): Promise<Handle | null> {
+  checkName(clerk, name);
+  const { catalog } = await loadState(new Call(clerk, options), { name });
+  return catalog && storedHandle(clerk, name, catalog.indexes.filter(({ kept }) => kept));
+}
+
+/** Its calls never declare or build anything: one that needs an index which the store lacks rejects with "invalid". */
+export function storedHandle(clerk: KeyCalls, name: string, indexes: readonly Definition[]): Handle {
+  return new Handle(clerk, name, typed(), indexes.map((index) => indexOf(index, index.fields.join())), false);
+}
