@@ -15,10 +15,9 @@ export async function untilValue(page: BrowserPage, expression: string, expected
   await until(`${expression} to be ${literal(expected)}`, isEqual, { details });
 }
 
-/** Waits until an element is visible and enabled, and then clicks it. */
+/** Waits until an element is visible and enabled, and then clicks it with the mouse. */
 export function click(page: BrowserPage, selector: string): Promise<void> {
-  const attempt = `((it) => it?.checkVisibility() && !it.disabled && (it.click(), true))`;
-  return untilValue(page, `${attempt}(document.querySelector(${literal(selector)}))`, true);
+  return page.click(selector);
 }
 
 /** Waits until a field is visible and editable, and then replaces its text. */
