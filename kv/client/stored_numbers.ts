@@ -51,12 +51,14 @@ const roundedJson = (part: unknown): string => JSON.stringify(part, (_, inner) =
  * begins with `attempt` if different stored numbers round to one value, and it cannot tell which of them is meant.
  */
 export function withStoredNumbers(next: string, stored: string, attempt: string): string {
-  const isLossless = (stored.match(numberText) ?? []).every(isCanonical);
-  return isLossless ? next : new Restoration(stored, attempt).applyTo(next);
+  return isLossless(stored) ? next : new Restoration(stored, attempt).applyTo(next);
 }
 
+/** Whether every number in JSON survives `JSON.parse` and `JSON.stringify`. */
+export const isLossless = (json: string): boolean => (json.match(numberText) ?? []).every(isCanonical);
+
 /** Returns JSON with a {@link RawNumber} for each number that is not canonical. */
-function parseExactly(json: string, onNumber?: (value: number, text: string) => void): unknown {
+export function parseExactly(json: string, onNumber?: (value: number, text: string) => void): unknown {
   return sourceJson.parse(json, (_, value, { source }) => {
     if (typeof value !== "number") return value;
     onNumber?.(value, source);

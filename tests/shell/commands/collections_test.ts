@@ -99,7 +99,8 @@ Deno.test("collections shows the id of the key, as the library does", async () =
   await using clerk = server.clerk();
   await clerk.put("u/4", '{"id":"99","n":9007199254740993}');
   assertEquals(await run(clerk, "collections u"), 'u/4\t{"id":"4","n":9007199254740993}');
-  assertStringIncludes(await run(clerk, "collections u", 0, true), '{"id":"4","n":9007199254740993}');
+  assertEquals(await run(clerk, "collections u --format jsonl"), '{"id":"4","n":9007199254740993}');
+  assertMatch(await run(clerk, "collections u", 0, true), /\n4 +9007199254740993$/);
 });
 
 Deno.test("an export omits every entry, and no other key", () => {
@@ -187,5 +188,7 @@ slow.test("every query survives a backup, and an export into shards; restricted 
   await run(whole, "collections", 1);
   const records = await clerkFor("records", "{u}/");
   assertEquals([await idsOf(records, "email=b"), await idsOf(records, "team=red age=36")], ["bob", "ada"]);
+  assertEquals(await idsOf(records, '--index team,age --equals ["red"] --from 30'), "ada");
+  assertStringIncludes(await run(records, "collections {u} age=36", 1), "no ready index");
   await run(records, "collections {v} email=b", 1);
 });

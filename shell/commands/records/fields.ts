@@ -1,0 +1,29 @@
+/**
+ * The fields of stored records, with the digits of their numbers as they are stored.
+ *
+ * @module
+ */
+import { isLossless, parseExactly } from "../../../kv/internal.ts";
+import type { Found, Handle } from "../../../kv/internal_collections.ts";
+
+/** A record as the store returns it. */
+export type Entry = Found["entries"][number];
+
+/** A record's values by field, with `id` first. `JSON.stringify` writes their numbers as they are stored. */
+export type Fields = ReadonlyMap<string, unknown>;
+
+/** A plain put may store any `id`, or none. As in the library, the key's id counts. */
+export function fieldsOf(handle: Handle, { key, value }: Entry): Fields {
+  const id = handle.idOf(key);
+  const rounded = handle.parseAsStored(id, value);
+  const json = value as string;
+  const record = isLossless(json) ? rounded : parseExactly(json) as object;
+  return new Map<string, unknown>([["id", id], ...Object.entries(record)]).set("id", id);
+}
+
+/** Returns a record's JSON, on one line. */
+export const jsonOf = (fields: Fields): string => JSON.stringify(Object.fromEntries(fields));
+
+/** Whether a value of {@link Fields} is a number. One that JavaScript would change is raw JSON, without a prototype. */
+export const isNumber = (value: unknown): boolean =>
+  typeof value === "number" || (typeof value === "object" && value !== null && Object.getPrototypeOf(value) === null);
