@@ -54,11 +54,14 @@ export function withStoredNumbers(next: string, stored: string, attempt: string)
   return isLossless(stored) ? next : new Restoration(stored, attempt).applyTo(next);
 }
 
-/** Whether every number in JSON survives `JSON.parse` and `JSON.stringify`. */
-export const isLossless = (json: string): boolean => (json.match(numberText) ?? []).every(isCanonical);
+/** Whether all numbers in some JSON survive `JSON.parse` and `JSON.stringify`. */
+const isLossless = (json: string): boolean => (json.match(numberText) ?? []).every(isCanonical);
+
+/** Like `JSON.parse`, but `JSON.stringify` writes each number of the result as `json` has it. */
+export const parseWithDigits = (json: string): unknown => isLossless(json) ? JSON.parse(json) : parseExactly(json);
 
 /** Returns JSON with a {@link RawNumber} for each number that is not canonical. */
-export function parseExactly(json: string, onNumber?: (value: number, text: string) => void): unknown {
+function parseExactly(json: string, onNumber?: (value: number, text: string) => void): unknown {
   return sourceJson.parse(json, (_, value, { source }) => {
     if (typeof value !== "number") return value;
     onNumber?.(value, source);

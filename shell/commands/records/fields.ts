@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isLossless, parseExactly } from "../../../kv/internal.ts";
+import { parseWithDigits } from "../../../kv/internal.ts";
 import type { Found, Handle } from "../../../kv/internal_collections.ts";
 
 /** A record as the store returns it. */
@@ -15,9 +15,9 @@ export type Fields = ReadonlyMap<string, unknown>;
 /** A plain put may store any `id`, or none. As in the library, the key's id counts. */
 export function fieldsOf(handle: Handle, { key, value }: Entry): Fields {
   const id = handle.idOf(key);
-  const rounded = handle.parseAsStored(id, value);
-  const json = value as string;
-  const record = isLossless(json) ? rounded : parseExactly(json) as object;
+  // This throws unless the value is a JSON object.
+  handle.parseAsStored(id, value);
+  const record = parseWithDigits(value as string) as object;
   return new Map<string, unknown>([["id", id], ...Object.entries(record)]).set("id", id);
 }
 
