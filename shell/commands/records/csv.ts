@@ -39,6 +39,7 @@ export class CsvColumns {
   readonly #types = new Map<string, ColumnType | null>([["id", "text"]]);
   #isFirst = true;
   #hasEscapes = false;
+  #repeatsHeader = false;
 
   /** The `selected` fields come first. */
   constructor(selected: readonly string[]) {
@@ -66,6 +67,7 @@ export class CsvColumns {
     if (!names.every((name) => fits(record.get(name), this.#types.get(name) ?? null))) {
       throw cannotWrite(`the fields of ${JSON.stringify(record.get("id"))} have changed meanwhile; try again`);
     }
+    this.#repeatsHeader ||= record.get("id") === "id";
     return Array.from(this.#types, ([name, type]) => {
       const value = record.get(name);
       // Of all JSON, only a negative number begins like a formula, and a spreadsheet reads it as that number.
@@ -80,7 +82,10 @@ export class CsvColumns {
       const words = columns.filter(({ type }) => (type ?? "json-columns") === flag).map(({ word }) => word);
       return words.length === 0 ? [] : [`--${flag} ${words.join()}`];
     });
-    return this.#hasEscapes ? [...flags, "--unescape-formulas"] : flags;
+    if (this.#hasEscapes) flags.push("--unescape-formulas");
+    // Otherwise `import` would ask which line is the header.
+    if (this.#repeatsHeader || /[\r\n]/.test(this.header())) flags.push("--header 1 --separator ,");
+    return flags;
   }
 
   /** A name that would need quoting in a shell is replaced by the column's number, which must be no other's name. */
@@ -92,7 +97,7 @@ export class CsvColumns {
   }
 
   #add(name: string): void {
-    if (name === "" || !isText(name)) {
+    if (name.trim() === "" || !isText(name)) {
       throw cannotWrite(`no column can have the name ${JSON.stringify(name)}; --select the other fields`);
     }
     if (this.#types.size === maxColumns) throw cannotWrite(`the records have over ${maxColumns} fields; --select some`);

@@ -133,6 +133,7 @@ Deno.test("in CSV, what a spreadsheet would run stays text, and the flags for an
     "c,'plain,,",
   ]);
   assertEquals(csv.importFlags(), ["--numbers 3", "--json-columns some", "--unescape-formulas"]);
+  assertEquals(surveyed({ id: "a", "two\nlines": "" }).importFlags(), ["--header 1 --separator ,"]);
 });
 
 Deno.test("CSV is refused for a record that no longer fits its columns, and for fields that no header holds", () => {
@@ -141,6 +142,6 @@ Deno.test("CSV is refused for a record that no longer fits its columns, and for 
     assertThrows(() => csv.row(fields({ id: "a", ...changed })), CommandFailed, "have changed");
   }
   assertThrows(() => surveyed({ id: "a" }).row(fields({ id: "a", added: 1 })), CommandFailed, "have changed");
-  assertThrows(() => surveyed({ id: "a", "": 1 }), CommandFailed, "--format jsonl");
+  assertThrows(() => surveyed({ id: "a", " ": 1 }), CommandFailed, "--format jsonl");
   assertThrows(() => surveyed({ ...Array(1000).fill(0) }), CommandFailed, "over 1000 fields");
 });
