@@ -34,10 +34,14 @@ type OpenBatch = { readonly batch: Batch; readonly ids: Set<string>; length: num
 type Steps = { readonly compare: TransactionComparison[]; readonly then: TransactionWrite[] };
 type Options = CallOptions & { readonly ttlMs?: Ttl };
 
-/** One call of `insertMany`. */
+/** Runs the requests of one batch, with the limits that it chooses. */
+type BatchRunner = (store: (limits: CallOptions) => Promise<void>) => Promise<void>;
+
+/** One call of `insertMany`, or one import. */
 export class Load {
   readonly #handle: Handle;
   readonly #options: Options;
+  readonly #runBatch: BatchRunner;
   /** The batch that takes further records; null if there is none. */
   #open: OpenBatch | null = null;
   /** Resolves when the newest batch has been closed and sent. */
@@ -55,14 +59,24 @@ export class Load {
   /** False once a batch may have had other records between its ids. */
   #expectsEmptyRanges = true;
 
-  constructor(handle: Handle, options: Options) {
+  constructor(handle: Handle, options: Options, runBatch: BatchRunner = (store) => store(this.#options)) {
     this.#handle = handle;
     this.#options = { ...options };
+    this.#runBatch = runBatch;
   }
 
-  async run(source: Iterable<unknown> | AsyncIterable<unknown>): Promise<number> {
+  /** The number of records that are stored so far. */
+  get stored(): number {
+    return this.#stored;
+  }
+
+  /** `check` turns an item of the source into a record. */
+  async run<Item>(
+    source: Iterable<Item> | AsyncIterable<Item>,
+    check = (fields: Item): Insert => insertOf(this.#handle, "insert", fields, this.#options.ttlMs),
+  ): Promise<number> {
     const { clerk } = this.#handle;
-    const reading = Promise.race([this.#read(source), this.#failure.promise]);
+    const reading = Promise.race([this.#read(source, check), this.#failure.promise]);
     const call = new Call(clerk, { signal: this.#options.signal }, Infinity);
     const [read] = await Promise.allSettled([call.wait(reading, "")]);
     this.#hasEnded = true;
@@ -73,10 +87,10 @@ export class Load {
     return this.#stored;
   }
 
-  async #read(source: Iterable<unknown> | AsyncIterable<unknown>): Promise<void> {
+  async #read<Item>(source: Iterable<Item> | AsyncIterable<Item>, check: (item: Item) => Insert): Promise<void> {
     const handle = this.#handle;
-    for await (const fields of source) {
-      const insert = insertOf(handle, "insert", fields, this.#options.ttlMs);
+    for await (const item of source) {
+      const insert = check(item);
       const json = typeof insert.json === "string" ? insert.json : await insert.json;
       const length = lengthOf(handle, insert.id, json);
       const open = this.#open;
@@ -100,21 +114,21 @@ export class Load {
     this.#started = this.#sending.then(() => {
       this.#open = null;
     });
-    this.#sending = this.#started.then(() => this.#store(open.batch));
+    this.#sending = this.#started.then(() => this.#runBatch((limits) => this.#store(open.batch, limits)));
     this.#sending.catch(this.#failure.reject);
     return open;
   }
 
   /** Halves a batch that the store refuses, until a lone insert meets the cause. */
-  async #store(batch: Batch): Promise<void> {
+  async #store(batch: Batch, limits: CallOptions): Promise<void> {
     const handle = this.#handle;
-    const call = new Call(handle.clerk, this.#options);
+    const call = new Call(handle.clerk, limits);
     const [first] = batch;
     this.#sent = batch.length;
     if (first !== undefined && batch.length === 1) await writeAlone(call, handle, first);
     else if (!await this.#commit(call, batch)) {
-      await this.#store(batch.slice(0, batch.length >> 1));
-      return await this.#store(batch.slice(batch.length >> 1));
+      await this.#store(batch.slice(0, batch.length >> 1), limits);
+      return await this.#store(batch.slice(batch.length >> 1), limits);
     }
     this.#stored += batch.length;
   }

@@ -46,7 +46,7 @@ const slowSchema = "the schema hangs";
 const lastStamps = new WeakMap<KeyCalls, number>();
 
 /** Ids sort by time: exactly for one Clerk, and by their clocks across Clerks. */
-function newId(clerk: KeyCalls): string {
+export function newId(clerk: KeyCalls): string {
   const stamp = Math.max((lastStamps.get(clerk) ?? 0) + 1, Math.floor(clerk.clock.wallMs()) * 1000);
   lastStamps.set(clerk, stamp);
   return stamp.toString(36).padStart(11, "0") + randomName(clerk.random);

@@ -19,6 +19,7 @@ import {
   parseCatalog,
   step,
 } from "../../../kv/internal.ts";
+import { printable } from "../../../raft/internal.ts";
 import type { ImportedKey } from "./entries.ts";
 import { CommandFailed } from "../../common/failure.ts";
 import { call, type ShellContext } from "../../common/session.ts";
@@ -75,7 +76,7 @@ export class ImportedCollections {
       }
     }
     for (const [name, catalog] of this.#catalogs) problems.push(...await build(context, name, catalog));
-    if (problems.length > 0) throw new CommandFailed(problems.join("\n"));
+    if (problems.length > 0) throw new CommandFailed(problems.map(printable).join("\n"));
   }
 }
 

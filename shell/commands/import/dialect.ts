@@ -7,7 +7,7 @@
  */
 import { quote } from "../../../raft/internal.ts";
 import { counted } from "../../common/render.ts";
-import { expiryName, isComment, lineError } from "./entries.ts";
+import { expiryName, isComment, lineError, recordsAdvice } from "./entries.ts";
 import { keyNames, mayBeHeader, nameOf, valueName } from "./headers.ts";
 import { isFilled, isSkipped, type Sample, sampleOf, withoutCr } from "./rows.ts";
 
@@ -15,14 +15,14 @@ import { isFilled, isSkipped, type Sample, sampleOf, withoutCr } from "./rows.ts
 export interface ReadOptions {
   /** Undefined for standard input. */
   readonly path: string | undefined;
-  readonly format: "csv" | "scan" | null;
+  readonly format: "csv" | "scan" | "object" | null;
   readonly separator: string | null;
   /** The number of the header's line; 0 if there is no header. */
   readonly header: number | null;
   /** The names or numbers of the key's column and the value's. */
   readonly columns: readonly string[] | null;
   /** What `--keep` and `--skip` say about the parts of a table that may or may not be data. */
-  readonly choices: Partial<Record<"comments" | "spaces" | "total", "keep" | "skip">>;
+  readonly choices: Partial<Record<"comments" | "spaces" | "total" | "wrappers", "keep" | "skip">>;
 }
 
 /** Returns whether such a part is data. Throws if no flag says so. */
@@ -51,15 +51,20 @@ export interface Dialect {
 
 const usualSeparators = ["\t", ",", ";", "|"];
 
-/** Returns the dialect of the table that begins with `head`, which `isSorted` if it has the order of `scan`. */
-export function findDialect(head: readonly string[], options: ReadOptions, isSorted: boolean): Dialect {
+/** Returns the first lines of a table without their endings, and the separators that it may have. */
+export function tableHead(head: readonly string[], options: ReadOptions): { lines: string[]; separators: string[] } {
   const lines = head.map(withoutCr);
   // Spreadsheets may write "sep=;" as the first line.
   const first = lines.findIndex(isFilled);
   const hint = /^"?sep=(.)"?$/i.exec(lines[first] ?? "")?.[1];
   if (hint !== undefined) lines[first] = "";
   const given = options.separator ?? hint;
-  const separators = given === undefined ? usualSeparators : [given];
+  return { lines, separators: given === undefined ? usualSeparators : [given] };
+}
+
+/** Returns the dialect of the table that begins with `head`, which `isSorted` if it has the order of `scan`. */
+export function findDialect(head: readonly string[], options: ReadOptions, isSorted: boolean): Dialect {
+  const { lines, separators } = tableHead(head, options);
   // What `scan` prints has no title, and may have the key "name" with the value "value" anywhere.
   const searched = isSorted && options.header === null ? lines.slice(0, 1) : lines;
   const header = options.header === 0 ? null : findHeader(searched, separators, options);
@@ -68,7 +73,7 @@ export function findDialect(head: readonly string[], options: ReadOptions, isSor
     : dialectOfHeader(lines, header, options);
 }
 
-function isEmptyRow(text: string): boolean {
+export function isEmptyRow(text: string): boolean {
   return !text.includes('"""') && /^(?:""| )*(?:([\t,;|])(?:\1|""| )*)?$/.test(text);
 }
 
@@ -98,27 +103,48 @@ function findHeader(lines: readonly string[], separators: readonly string[], opt
     separators.some((other) => other !== separator && first.includes(other));
   const header = withoutContinuations(lines).flatMap((text, at) => text === "" ? [] : readingsOf(at))
     .find((reading) => isHeader(reading) && !isInValue(reading));
-  if (header !== undefined) checkAbove(lines, header);
+  if (header !== undefined) checkAbove(lines, header, separators);
   return header ?? null;
 }
 
 /** Empties the lines that continue a quoted cell. */
-function withoutContinuations(lines: readonly string[]): string[] {
+export function withoutContinuations(lines: readonly string[]): string[] {
   const quotedCell = /"(?<=(?:^|[\n\t,;|]) *")[^"]*(?:""[^"]*)*"?/g;
   return lines.join("\n").replace(quotedCell, (cell) => cell.replace(/\n[^\n]*/g, "\n")).split("\n");
 }
 
 /** Throws if a line above the header may be data. A title has a single cell. */
-function checkAbove(lines: readonly string[], { at, separator }: Header): void {
-  const first = lines.slice(0, at).findIndex((text) => {
-    const [cells = text.split(separator)] = sampleOf([text], separator).rows;
-    return !isComment(text) && !isEmptyRow(text) && cells.filter(isFilled).length >= 2;
-  });
+function checkAbove(lines: readonly string[], { at, separator }: Header, separators: readonly string[]): void {
+  // Two tables that were joined may have different separators, but a title may have a comma and a space.
+  const first = lines.slice(0, at).findIndex((text) =>
+    hasSeveralCells(text, separators.filter((other) => other === separator || !text.includes(`${other} `)))
+  );
   if (first === -1) return;
   throw lineError(
     first + 1,
     `it may be a title or data, since line ${at + 1} looks like a header; give --header ${at + 1} or --header none`,
   );
+}
+
+/** Returns whether one of the separators makes a row of a line. */
+export function hasSeveralCells(text: string, separators: readonly string[]): boolean {
+  return !isComment(text) && !isEmptyRow(text) && separators.some((separator) => {
+    const [cells = text.split(separator)] = sampleOf([text], separator).rows;
+    // Empty cells with another separator are no data.
+    return cells.filter((cell) => /[^\s",;|]/.test(cell)).length >= 2;
+  });
+}
+
+/** Returns the note about the text in the first `count` lines, which is not imported. */
+export function skippedRemarks(lines: readonly string[], count: number): string[] {
+  const skipped = lines.slice(0, count).filter((text) => !isEmptyRow(text) && !isSkipped(text));
+  if (skipped.length === 0) return [];
+  return [`Skipped ${counted(skipped.length, "line")} above the table, from ${quote(skipped[0])}`];
+}
+
+/** Returns the line of the first row below the header on line `at`. Markdown and database clients draw a rule there. */
+export function belowHeader(lines: readonly string[], at: number, separator: string): number {
+  return at + ("|\t".includes(separator) && /^(?=.*--)[-+|:\s]+$/.test(lines[at + 1] ?? "") ? 2 : 1);
 }
 
 /** Returns the columns that may hold the key, and those that may hold the value. */
@@ -138,11 +164,11 @@ function dialectOfHeader(lines: readonly string[], { at, separator, names }: Hea
         `or leave it out with --columns ${key + 1},${value + 1}`,
     );
   }
-  // Markdown and database clients draw a rule under the header.
-  const linesBefore = at + ("|\t".includes(separator) && /^(?=.*--)[-+|:\s]+$/.test(lines[at + 1] ?? "") ? 2 : 1);
+  const linesBefore = belowHeader(lines, at, separator);
   const width = Math.max(key, value, names.findLastIndex(isFilled)) + 1;
   const maxCells = width > Math.max(key, value) + 1 ? names.length : Infinity;
-  const remarks = others.length === 0 ? [] : [`Columns that were not imported: ${others.join(", ")}`];
+  const remarks = skippedRemarks(lines, at);
+  if (others.length > 0) remarks.push(`Columns that were not imported: ${others.join(", ")}; ${recordsAdvice}`);
   const isPadded = hasPadding(lines[at] ?? "", lines.slice(linesBefore), linesBefore + 1, separator, options);
   return { separator, linesBefore, names, key, value, width, maxCells, isPadded, remarks };
 }
@@ -156,7 +182,7 @@ function columnsOfHeader(names: readonly string[], chosen: readonly string[] | n
   throw lineError(
     line,
     `it does not say which of ${named.map((at) => quote(names[at])).join(", ")} are the key and the value; ` +
-      "give --columns KEY,VALUE",
+      `give --columns KEY,VALUE; ${recordsAdvice}`,
   );
 }
 
@@ -183,7 +209,7 @@ function dialectOfRows(lines: string[], separators: string[], options: ReadOptio
   const { separator, rows } = bestSample(lines, linesBefore, separators, chosen === undefined ? 2 : Infinity);
   const used = [...new Set(rows.flatMap((cells) => [...cells.keys()].filter((at) => isFilled(cells[at] ?? ""))))];
   const [key = 0, value = key + 1] = chosen ?? used.sort((left, right) => left - right);
-  const remarks: string[] = [];
+  const remarks = skippedRemarks(lines, linesBefore);
   if (options.header === null && rows.length > 0) {
     const pairs = rows.map((cells) => [cells[key]?.trim() ?? "", cells[value]?.trim() ?? ""] as const);
     const shown = quote(body[0]);
@@ -191,7 +217,10 @@ function dialectOfRows(lines: string[], separators: string[], options: ReadOptio
       throw lineError(line, `${shown} may be a title or a key without a value; remove it, or give --header none`);
     }
     if (mayBeHeader(pairs, isSorted)) {
-      throw lineError(line, `${shown} may be a header or data; give --header ${line} or --header none`);
+      throw lineError(
+        line,
+        `${shown} may be a header or data; give --header ${line} or --header none; ${recordsAdvice}`,
+      );
     }
     remarks.push(`There is no header, so the first row was imported as data: ${shown}`);
   }
@@ -231,8 +260,9 @@ function bestSample(lines: readonly string[], start: number, separators: string[
   if (candidates.length === 0) {
     const columns = Math.max(1, ...samples.map(({ rows }) => rows[0]?.filter(isFilled).length ?? 0));
     const advice = columns > 2
-      ? "add a header that names the key and the value, or give --columns"
-      : 'expected a key and a value with a tab, comma, semicolon or bar between them, or {"key":"…","value":"…"}';
+      ? `add a header that names the key and the value, or give --columns; ${recordsAdvice}`
+      : 'expected a key and a value with a tab, comma, semicolon or bar between them, or {"key":"…","value":"…"}; ' +
+        recordsAdvice;
     throw lineError(start + 1, `${quote(body[0] ?? "")} has ${counted(columns, "column")}; ${advice}`);
   }
   const fitsAll = ({ rows }: Sample): boolean => rows.length > 0 && rows.every(fits);
@@ -242,7 +272,10 @@ function bestSample(lines: readonly string[], start: number, separators: string[
   return onlyOne(candidates, start + 1);
 }
 
-function onlyOne<Reading extends { readonly separator: string }>(readings: readonly Reading[], line: number): Reading {
+export function onlyOne<Reading extends { readonly separator: string }>(
+  readings: readonly Reading[],
+  line: number,
+): Reading {
   const [only] = readings;
   if (only !== undefined && readings.length === 1) return only;
   const separators = readings.map(({ separator }) => separator === "\t" ? "tab" : `"${separator}"`);
@@ -253,7 +286,13 @@ function onlyOne<Reading extends { readonly separator: string }>(readings: reado
  * Returns whether spaces only lay the table out: they are in the header, or both align the separators and follow them.
  * One of those two alone may be chance. `body` starts on `line`.
  */
-function hasPadding(header: string, body: string[], line: number, separator: string, options: ReadOptions): boolean {
+export function hasPadding(
+  header: string,
+  body: string[],
+  line: number,
+  separator: string,
+  options: ReadOptions,
+): boolean {
   if (options.choices.spaces !== undefined) return options.choices.spaces === "skip";
   const rowsOf = (text: string): string[][] =>
     text.replaceAll(/"[^"]*"?/g, (quoted) => "q".repeat(quoted.length)).split("\n")

@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer";
 import type { SnapshotEntry } from "../../../mod.ts";
 import { maxKeyBytes, maxKeyTtlMs, maxValueBytes, type OpenKvEntry } from "../../../kv/internal.ts";
-import { quote } from "../../../raft/internal.ts";
+import { printable, quote } from "../../../raft/internal.ts";
 import { CommandFailed } from "../../common/failure.ts";
 
 /** A key to import. It has `ttlMs` if it expires. */
@@ -32,8 +32,11 @@ export interface ImportReader {
 
 /** Returns the refusal of a file, whose cause is on `line`. */
 export function lineError(line: number, problem: string): CommandFailed {
-  return new CommandFailed(`Cannot import line ${line}: ${problem}`);
+  return new CommandFailed(`Cannot import line ${line}: ${printable(problem)}`);
 }
+
+/** Completes the refusal of a file that may hold records. */
+export const recordsAdvice = "to import records, give --collection NAME";
 
 /** Returns whether a line looks like a comment, or like the fence of a code block that was copied from Markdown. */
 export function isComment(text: string): boolean {

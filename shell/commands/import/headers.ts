@@ -16,6 +16,11 @@ export function nameOf(cell: string): string {
   return cell.trim().toLowerCase();
 }
 
+/** Returns whether a field's name is a spelling of "id", such as that of MongoDB. */
+export function isIdName(name: string): boolean {
+  return /^\s*_?id\s*$/i.test(name);
+}
+
 /** Words with which the names of columns often end. */
 const columnWord = new RegExp(
   "(?:^|[ _-])(?:key|name|id|item|product|code|sku|word|term|user|email|title|label|setting|value|price|amount|count|" +
@@ -28,7 +33,8 @@ const isLabel = (cell: string): boolean =>
   /^(?:\p{L}[\p{L}\p{M}\p{Sc} _()%-]*|\p{Lu}[\p{L}\p{M}\p{Sc} _()%/.:#&'?[\]-]*)$/u.test(cell);
 const isCapitalized = (cell: string): boolean => /^[\p{Lu}\p{Lo}]/u.test(cell);
 /** An amount, a date or a time. */
-const isNumeric = (cell: string): boolean => !Number.isNaN(amountOf(cell)) || /^[(+-]?\d[\d\s.,:/)eTZ+-]*$/.test(cell);
+export const isNumeric = (cell: string): boolean =>
+  !Number.isNaN(amountOf(cell)) || /^[(+-]?\d[\d\s.,:/)eTZ+-]*$/.test(cell);
 
 /**
  * Returns whether the first of some rows may name their columns, so that importing it would be a guess. `isSorted` says

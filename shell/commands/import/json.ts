@@ -20,7 +20,8 @@
  *
  * @module
  */
-import { type OpenKvEntry, parseJson } from "../../../kv/internal.ts";
+import { basename } from "node:path";
+import { type OpenKvEntry, parseWithDigits } from "../../../kv/internal.ts";
 import { quote } from "../../../raft/internal.ts";
 import { didYouMean } from "../../common/failure.ts";
 import {
@@ -28,12 +29,14 @@ import {
   expiryName,
   type ImportedKey,
   type ImportReader,
-  isComment,
   lineError,
   type OnEntry,
+  recordsAdvice,
   withTtl,
 } from "./entries.ts";
-import { JsonValues, type RawValue } from "./json_values.ts";
+import type { ReadOptions } from "./dialect.ts";
+import { isIdName } from "./headers.ts";
+import { JsonValues, parseValue, type RawValue } from "./json_values.ts";
 
 type Members = Readonly<Record<string, unknown>>;
 
@@ -102,9 +105,11 @@ function fromBase64(text: unknown): string | Uint8Array | null {
 }
 
 const ownForm = 'it must be {"key":"…","value":"…"} or {"key":"…","bytes":"<hexadecimal>"}';
+const noKey = `it has no "key"; ${ownForm}; ${recordsAdvice}`;
 
 /** Reads all JSON formats. */
 export class JsonReader implements ImportReader {
+  readonly #options: ReadOptions;
   readonly #onEntry: OnEntry;
   readonly #values = new JsonValues();
   readonly #forms = new Set<string>();
@@ -117,7 +122,8 @@ export class JsonReader implements ImportReader {
    */
   #object: RawValue | null = null;
 
-  constructor(onEntry: OnEntry) {
+  constructor(options: ReadOptions, onEntry: OnEntry) {
+    this.#options = options;
     this.#onEntry = onEntry;
   }
 
@@ -130,12 +136,7 @@ export class JsonReader implements ImportReader {
   }
 
   read(text: string, line: number): void {
-    // Fast path: a line is almost always exactly one value.
-    const whole = this.#values.isAtTopLevel && text.startsWith("{") ? parseJson(text) : undefined;
-    if (whole !== undefined) return this.#readValue(whole, { text, line, isInArray: false });
-    // No line starts within a string, so this can only be a comment.
-    const code = isComment(text) || /^\s*\/\//.test(text) ? "" : text;
-    for (const found of this.#values.read(code, line)) this.#readValue(parse(found), found);
+    this.#values.parse(text, line, ownForm, (value, found) => this.#readValue(value, found));
   }
 
   end(): void {
@@ -146,7 +147,7 @@ export class JsonReader implements ImportReader {
   #readValue(value: unknown, found: RawValue): void {
     const { line, isInArray } = found;
     if (typeof value !== "object" || value === null || Array.isArray(value)) throw lineError(line, ownForm);
-    if (this.#object !== null) throw lineError(this.#object.line, `it has no "key"; ${ownForm}`);
+    if (this.#object !== null) throw lineError(this.#object.line, noKey);
     const members = value as Members;
     if (isEtcdResponse(members)) return this.#readEtcdResponse(members, found);
     const foreign = foreignForms.find(({ matches }) => matches(members));
@@ -162,7 +163,14 @@ export class JsonReader implements ImportReader {
       checkMembers(own, ownFields, line);
       return this.#onEntry(withTtl(keyAndValue(own, found), own["ttlMs"], line), line);
     }
-    if (!isAlone) throw lineError(line, `it has no "key"; ${ownForm}`);
+    if (!isAlone) throw lineError(line, noKey);
+    const { format, path = "" } = this.#options;
+    if (format !== "object" && (Object.keys(members).some(isIdName) || /\.(?:jsonl|ndjson)\b/i.test(basename(path)))) {
+      throw lineError(
+        line,
+        `it has no "key", and may be a record; ${recordsAdvice}, or for a key from each field, --format object`,
+      );
+    }
     this.#object = found;
   }
 
@@ -205,11 +213,12 @@ export class JsonReader implements ImportReader {
   /** Reads an object that maps keys to values. `JSON.parse` would hide a repeated key, and turn 1.10 into 1.1. */
   #readMembers({ text, line }: RawValue): void {
     this.#forms.add("an object");
+    if (this.#options.format === null) this.#remarks.push(`Each of its fields became a key; ${recordsAdvice}`);
     const parts = new JsonValues(",:");
     let key: string | null = null;
     for (const [at, members] of `[${text.trim().slice(1, -1)}]`.split("\n").entries()) {
       for (const part of parts.read(members, line + at)) {
-        const value = parse(part);
+        const value = parseValue(part, ownForm);
         if (key === null) {
           key = String(value);
           continue;
@@ -218,7 +227,9 @@ export class JsonReader implements ImportReader {
           const what = value === null ? "null" : Array.isArray(value) ? "an array" : "an object";
           throw lineError(
             part.line,
-            `the value of ${quote(key)} is ${what}; write it as a string, for example with jq's tojson`,
+            `the value of ${
+              quote(key)
+            } is ${what}; write it as a string, for example with jq's tojson; ${recordsAdvice}`,
           );
         }
         this.#onEntry({ key, value: typeof value === "string" ? value : part.text }, part.line);
@@ -228,23 +239,10 @@ export class JsonReader implements ImportReader {
   }
 }
 
-function parse({ text, line }: RawValue): unknown {
-  try {
-    return JSON.parse(text);
-  } catch (error) {
-    throw lineError(line, `it is not JSON (${error instanceof Error ? error.message : error}); ${ownForm}`);
-  }
-}
-
-/** `JSON.rawJSON`, which TypeScript does not declare. `JSON.stringify` writes its argument unchanged. */
-const { rawJSON } = JSON as JSON & { readonly rawJSON: (text: string) => unknown };
-
 /** Returns an entry's field "value" as compact JSON. Numbers keep their digits, so that a 64-bit id is not rounded. */
 function jsonOfValue({ text, line }: RawValue): string {
-  const keep = (_key: string, value: unknown, context?: { readonly source?: string }): unknown =>
-    typeof value === "number" && context?.source !== undefined ? rawJSON(context.source) : value;
   try {
-    return JSON.stringify(ownMembers(JSON.parse(text, keep))["value"]);
+    return JSON.stringify(ownMembers(parseWithDigits(text) as Members)["value"]);
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
     throw lineError(line, "its value is nested too deeply; write it as a string");
@@ -257,7 +255,12 @@ function checkMembers(members: Members, known: readonly string[], line: number):
   const hint = expiryName.test(unknown)
     ? ' give the TTL of an expiring key in milliseconds as "ttlMs"'
     : didYouMean(unknown, known) || ` the allowed fields are ${known.join(", ")}`;
-  throw lineError(line, `the field ${quote(unknown)} is unknown, and its data would be lost;${hint}`);
+  throw lineError(
+    line,
+    `the field ${quote(unknown)} is unknown, and its data would be lost;${hint}${
+      hint.endsWith("?") ? "" : `; ${recordsAdvice}`
+    }`,
+  );
 }
 
 const ownFields = ["key", "value", "bytes", "version", "ttlMs"];

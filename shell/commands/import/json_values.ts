@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { lineError } from "./entries.ts";
+import { parseJson } from "../../../kv/internal.ts";
+import { isComment, lineError } from "./entries.ts";
 
 /** An unparsed JSON value. */
 export interface RawValue {
@@ -11,6 +12,15 @@ export interface RawValue {
   /** The number of the line on which the value starts. */
   readonly line: number;
   readonly isInArray: boolean;
+}
+
+/** Throws if the value is no JSON. */
+export function parseValue({ text, line }: RawValue, advice: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw lineError(line, `it is not JSON (${error instanceof Error ? error.message : error}); ${advice}`);
+  }
 }
 
 /** Splits text into its JSON values, which are concatenated or in an array. */
@@ -31,9 +41,15 @@ export class JsonValues {
     this.#separators = separators;
   }
 
-  /** True if the next line starts outside any value or array. */
-  get isAtTopLevel(): boolean {
-    return this.#brackets.length === 0 && this.#arrayLine === 0;
+  /** Reads the next line of a file, and passes on each value that ends there. `advice` completes a syntax error. */
+  parse(text: string, line: number, advice: string, onValue: (value: unknown, found: RawValue) => void): void {
+    // Fast path: a line is almost always exactly one value.
+    const isAtTopLevel = this.#brackets.length === 0 && this.#arrayLine === 0;
+    const whole = isAtTopLevel && text.startsWith("{") ? parseJson(text) : undefined;
+    if (whole !== undefined) return onValue(whole, { text, line, isInArray: false });
+    // No line starts within a string, so this can only be a comment.
+    const code = isComment(text) || /^\s*\/\//.test(text) ? "" : text;
+    for (const found of this.read(code, line)) onValue(parseValue(found, advice), found);
   }
 
   /** Reads the next line, and returns the values that end on that line. */

@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { readLines, TextError } from "../../../raft/internal.ts";
+import { parseJson } from "../../../kv/internal.ts";
+import { printable, readLines, TextError } from "../../../raft/internal.ts";
 import { CommandFailed } from "../../common/failure.ts";
 import { portable } from "./collections.ts";
 import { checkLimits, type ImportedEntry, type ImportReader, isComment, lineError, type OnEntry } from "./entries.ts";
@@ -21,31 +22,36 @@ import { TableReader } from "./table.ts";
 const headLines = 100;
 const maxHeadLength = 4 * 1024 * 1024;
 
-/** One pass over a file. */
-export class Reading {
+/** One pass over a file, whose reader finds entries of some kind. */
+export abstract class Pass<Entry> {
   /** Null until the head has been read. */
   reader: ImportReader | null = null;
   readonly #options: ReadOptions;
-  readonly #repeats: Repeats | null;
   readonly #head: string[] = [];
   #headLength = 0;
   #headRows = 0;
   #line = 0;
-  #entries: ImportedEntry[] = [];
+  #entries: Entry[] = [];
 
-  constructor(options: ReadOptions, repeats: Repeats | null) {
+  constructor(options: ReadOptions) {
     this.#options = options;
-    this.#repeats = repeats;
   }
+
+  /** Returns the reader of a file that begins with `head`. It passes each checked entry to `add`. */
+  protected abstract readerFor(
+    head: readonly string[],
+    options: ReadOptions,
+    add: (entry: Entry) => void,
+  ): ImportReader;
 
   /**
    * Yields the entries in batches, and throws {@link CommandFailed} at the first fault. A batch is held back until the
    * next has been read, so a short stream, or a truncated line of JSON with a whole store, is refused whole.
    */
-  async *batches(text: AsyncIterable<Uint8Array>): AsyncGenerator<readonly ImportedEntry[]> {
+  async *batches(text: AsyncIterable<Uint8Array>): AsyncGenerator<readonly Entry[]> {
     const limits = new ImportLimits();
     const onBlock = (block: Uint8Array): void => limits.check(block, this.#line + 1);
-    let held: readonly ImportedEntry[] = [];
+    let held: readonly Entry[] = [];
     try {
       for await (const lines of readLines(text, { keepsCr: true, onBlock })) {
         for (const line of lines) this.#read(line);
@@ -56,7 +62,7 @@ export class Reading {
       }
     } catch (error) {
       if (!(error instanceof TextError)) throw error;
-      throw new CommandFailed(`Cannot import ${this.#options.path ?? "standard input"}: ${error.message}`);
+      throw new CommandFailed(`Cannot import ${this.#options.path ?? "standard input"}: ${printable(error.message)}`);
     }
     if (this.reader !== null || this.#head.some((text) => /[^ \r]/.test(text))) (this.reader ?? this.#readHead()).end();
     yield held.concat(this.#entries);
@@ -74,37 +80,56 @@ export class Reading {
 
   #readHead(): ImportReader {
     const head = this.#head.splice(0);
-    const reader = readerFor(head, this.#options, (entry, line) => this.#add(entry, line));
+    const reader = this.readerFor(head, this.#options, (entry) => this.#entries.push(entry));
     this.reader = reader;
     head.forEach((text, at) => reader.read(text, at + 1));
     return reader;
   }
+}
 
-  #add(found: ImportedEntry, line: number): void {
-    const entry = "openKv" in found ? found : portable(found);
-    if (entry === null) return;
-    if (!("openKv" in entry)) checkLimits(entry, line);
-    this.#repeats?.add(entry, line);
-    this.#entries.push(entry);
+/** One pass over a file of keys and values. */
+export class Reading extends Pass<ImportedEntry> {
+  readonly #repeats: Repeats | null;
+
+  constructor(options: ReadOptions, repeats: Repeats | null) {
+    super(options);
+    this.#repeats = repeats;
+  }
+
+  protected readerFor(
+    head: readonly string[],
+    options: ReadOptions,
+    add: (entry: ImportedEntry) => void,
+  ): ImportReader {
+    return keysReader(head, options, (found, line) => {
+      const entry = "openKv" in found ? found : portable(found);
+      if (entry === null) return;
+      if (!("openKv" in entry)) checkLimits(entry, line);
+      this.#repeats?.add(entry, line);
+      add(entry);
+    });
   }
 }
 
 /** A key may start with a bracket too: a hash tag as in `{u}/ada`, or an array as in `["users",1]` before a tab. */
-function startsJson(text: string): boolean {
+export function startsJson(head: readonly string[]): boolean {
+  const text = head.find((text) => isFilled(text) && !isComment(text) && !/^\s*\/\//.test(text)) ?? "";
+  if (text.startsWith("[") && parseJson(text) !== undefined) return true;
   return /^\s*[[{]/.test(text) &&
     !/^(?:\{[^\s"',{}]+\}.|\[[^\t{]*\][^\t]*\t|\[[^\s"{\]][^{]*\]\s*[^\s,]*,?)/.test(text);
 }
 
-function readerFor(head: readonly string[], options: ReadOptions, onEntry: OnEntry): ImportReader {
+function keysReader(head: readonly string[], options: ReadOptions, onEntry: OnEntry): ImportReader {
   const { format, separator, header, columns, path } = options;
   if (format === "scan") return scanReader(onEntry);
+  if (format === "object") return new JsonReader(options, onEntry);
   const mayBeScan = (format ?? columns) === null;
   const isSorted = mayBeScan && !header && (separator ?? "\t") === "\t" && isInScanOrder(head);
   try {
     if ((format ?? separator ?? header ?? columns) === null) {
-      if (startsJson(head.find((text) => isFilled(text) && !isComment(text) && !/^\s*\/\//.test(text)) ?? "")) {
+      if (startsJson(head)) {
         if (isSorted) throw lineError(1, "it may be JSON; remove its tabs");
-        return new JsonReader(onEntry);
+        return new JsonReader(options, onEntry);
       }
       refuseEnvFile(head, path);
     }

@@ -8,9 +8,11 @@ import { maxValueBytes } from "../../../kv/internal.ts";
 import { CommandFailed } from "../../common/failure.ts";
 import { isComment, lineError } from "./entries.ts";
 
-/** Removes the CR of a line that ends in CRLF. */
+/** Removes the CR of a line that ends in CRLF. Each conversion to CRLF, as by Python on Windows, may have added one. */
 export function withoutCr(text: string): string {
-  return text.endsWith("\r") ? text.slice(0, -1) : text;
+  let end = text.length;
+  while (text[end - 1] === "\r") end--;
+  return text.slice(0, end);
 }
 
 /** Returns whether a cell has more than white space. */
@@ -91,6 +93,12 @@ export class RowSplitter {
     if (this.#quoted === null) this.hasStrayQuote ||= unquoted.includes('"');
     else if (isFilled(unquoted)) {
       throw lineError(this.#line, "a cell goes on after its closing quote; within quotes, write each quote twice");
+    }
+    if (unquoted.includes("\r")) {
+      throw lineError(
+        this.#line,
+        "a carriage return may end a row or be data; give all lines the same ending, or put quotes around the cell",
+      );
     }
     this.#cells.push(this.#quoted ?? (this.#trims ? unquoted.trim() : unquoted));
     this.#quoted = null;

@@ -14,12 +14,13 @@ import { Totals } from "./totals.ts";
 /** Reads CSV, with any separator. */
 export class TableReader implements ImportReader {
   readonly form: string;
-  readonly remarks: readonly string[];
   readonly #dialect: Dialect;
   readonly #options: ReadOptions;
   readonly #onEntry: OnEntry;
   readonly #rows: Splitter;
   readonly #totals = new Totals();
+  /** The positions of the columns without a name that hold data. */
+  readonly #unnamed = new Set<number>();
   /** The number of the current row's first line. */
   #line = 0;
   /** A row that may be the total, unless another follows. */
@@ -27,11 +28,17 @@ export class TableReader implements ImportReader {
 
   constructor(dialect: Dialect, options: ReadOptions, rows: Splitter | null, onEntry: OnEntry) {
     this.form = dialect.separator === "\t" ? "TSV" : "CSV";
-    this.remarks = dialect.remarks;
     this.#dialect = dialect;
     this.#options = options;
     this.#onEntry = onEntry;
     this.#rows = rows ?? new RowSplitter(dialect.separator, dialect.isPadded);
+  }
+
+  get remarks(): readonly string[] {
+    const numbers = Array.from(this.#unnamed, (at) => at + 1).join(", ");
+    return this.#dialect.remarks.concat(
+      numbers === "" ? [] : `Columns without a name that were not imported: ${numbers}`,
+    );
   }
 
   read(text: string, line: number): void {
@@ -69,6 +76,9 @@ export class TableReader implements ImportReader {
         `it has ${cells.length} columns, and no header says what all of them ` +
           "hold; put quotes around a cell that contains the separator, or give --columns",
       );
+    }
+    for (let at = 0; cells.length > 2 && at < cells.length; at++) {
+      if (at !== keyAt && at !== valueAt && !names?.[at] && isFilled(cells[at] ?? "")) this.#unnamed.add(at);
     }
     const isHeader = names !== null && nameOf(key) === names[keyAt] && nameOf(value) === names[valueAt];
     if (isHeader && this.#options.header === null) {

@@ -15,6 +15,11 @@ export function amountOf(cell: string): number {
   return whole === undefined ? NaN : Number(`${sign}${whole.replace(/\D/g, "")}.${fraction}`);
 }
 
+/** Returns whether a cell is the caption of a total, such as "Total:". */
+export function isCaption(cell: string): boolean {
+  return label.test(cell.trim()) && !/^\s*\p{Ll}/u.test(cell);
+}
+
 /** Adds up the values of a table. */
 export class Totals {
   #sum = 0;
@@ -26,16 +31,16 @@ export class Totals {
     const isSum = this.#addends > 0 && Math.abs(amount - this.#sum) <= Math.abs(amount) * 1e-12;
     const hasLabel = this.#addends > 0 && label.test(key.trim());
     // With a capital, a total may also be rounded, a formula, or that of another column.
-    const isCaption = hasLabel && !/^\s*\p{Ll}/u.test(key);
+    const hasCaption = hasLabel && isCaption(key);
     // Without a label, 1 + 2 = 3 is a coincidence. So is 10 + 15 = 25, unless the key may be a caption in any language.
     const digits = isSum ? value.replace(/[^1-9]/g, "").length : 0;
     const standsOut = isSum && (digits > 2 || !/^\s*\p{Ll}|\d/u.test(key) || /total|sum|\ball\b/i.test(key));
     const isTotal = (isSum && hasLabel) || (standsOut && this.#addends > (digits > 1 ? 1 : 2));
-    if (isTotal && isCaption) return "anywhere";
+    if (isTotal && hasCaption) return "anywhere";
     if (amount) {
       this.#sum += amount;
       this.#addends++;
     }
-    return isTotal || isCaption || (hasLabel && value === "") ? "last" : null;
+    return isTotal || hasCaption || (hasLabel && value === "") ? "last" : null;
   }
 }

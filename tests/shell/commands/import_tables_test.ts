@@ -37,6 +37,9 @@ const both = { color: "blue", size: "5" };
 
 const ordinary: readonly (readonly [text: string, meaning?: Readonly<Record<string, string>>])[] = [
   ["color,blue\nsize,5\ncolor,blue"],
+  ["color,blue\r\r\nsize,5\r\r\n"],
+  ["color\tblue\r\r\nsize\t5\r\r\n"],
+  ["Shop, Monday\nkey;value\ncolor;blue\nsize;5"],
   ["Name,Value\ncolor,blue\nsize,5"],
   ["name,key,value\nA,color,blue\nB,size,5"],
   [",key,value\n0,color,blue\n1,size,5"],
@@ -111,6 +114,9 @@ const ambiguous: readonly (readonly [text: string, problem: string, ...settled: 
   ["key,translation\nhello,hallo", "may be a header"],
   ["Name,Wohnort\nAda,London", "may be a header"],
   ["By,Ada\nkey,value\na,1", "line 1: it may be a title or data", [{ header: 2 }, ["a", "1"]]],
+  ["a;1\nkey,value\nb,2", "line 1: it may be a title or data", [{ header: 2 }, ["b", "2"]]],
+  ["a,1\n\rb,2", "line 2: a carriage return may end a row or be data"],
+  ['[["a","1"],["b","2"]]', 'it must be {"key"'],
   ["a,1\n\nname,value\nb,2", "line 1: it may be a title or data", [{ header: 0 }, ["a", "1"]]],
   ["a,1\nb,2\n\nkey,value\nc,3", "line 1: it may be a title or data", [{ header: 4 }, ["c", "3"]]],
   ["a,x\ty\nb,z\tw", 'could be tab or ","', [{ separator: "," }, ["a", "x\ty"]], [{ separator: "\t" }, ["a,x", "y"]]],
@@ -187,9 +193,11 @@ Deno.test("import: refuses a row that may be a total, and flags settle it", asyn
   }
 });
 
-Deno.test("import: says which columns of a table it has left out", async () => {
-  assertEquals((await read("Shop\n# Monday\n\nkey,Notes,value\na,b,c")).remarks, [
-    "Columns that were not imported: notes",
+Deno.test("import: says which lines and columns of a table it has left out", async () => {
+  assertEquals((await read("Shop\n# Monday\n\n,key,Notes,value\n0,a,b,c")).remarks, [
+    'Skipped 1 line above the table, from "Shop"',
+    "Columns that were not imported: notes; to import records, give --collection NAME",
+    "Columns without a name that were not imported: 1",
   ]);
 });
 
