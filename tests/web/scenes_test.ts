@@ -4,8 +4,9 @@
  *
  * @module
  */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { scenes } from "../../web/playground/scenes.ts";
+import { startScript } from "../../web/playground/script.ts";
 import { latest, newestEntry, type NodeFrame, termAt } from "../../web/common/tape.ts";
 import { World } from "../../web/playground/world.ts";
 import { slow } from "../support/slow.ts";
@@ -109,6 +110,26 @@ slow.test("live: a client continues when the leader is killed, and an entry is s
     world.heal();
     await world.until(() => world.tape.nodes.every((name) => (world.node(name)?.commit ?? 0) > 10), "all nodes");
   });
+});
+
+slow.test("scene: it says when it has ended, and stops when the user takes over", async () => {
+  const scene = scenes.find(({ id }) => id === "figure-8");
+  assert(scene !== undefined);
+  for (const isTakenOver of [false, true]) {
+    using world = new World(scene.world);
+    await world.simulation.run(async () => {
+      await scene.prepare(world);
+      const stop = startScript(scene, world);
+      await world.until(() => countNotes(world, isTakenOver ? /^\(b\)/ : /The scene has ended/) > 0, "the story");
+      stop();
+      world.heal();
+      await world.sleep(2_000);
+      assertEquals(await world.put("x", "2"), "put x 2: done");
+    });
+    const story = world.tape.notes.filter(({ kind }) => kind === "story");
+    assertMatch(story.at(-1)?.text ?? "", isTakenOver ? /^You have taken over/ : /^The scene has ended/);
+    assertEquals(world.tape.nodes.filter((name) => world.node(name)?.power !== "on"), []);
+  }
 });
 
 Deno.test("scenes: every function that a scene links to exists", async () => {

@@ -14,8 +14,6 @@ export interface StageActions {
   lose(id: number): void;
   /** Delays a message by `byMs` milliseconds; a negative value makes it arrive earlier. */
   delay(id: number, byMs: number): void;
-  /** Called with true when the user starts dragging a message, and with false on release. Time is paused in between. */
-  hold(isHeld: boolean): void;
 }
 
 /** A point of the drawing, in pixels. */

@@ -13,6 +13,9 @@ import { newestEntry, type Tape } from "./tape.ts";
 const radius = 46;
 /** Gap between two segments of the ring, in radians. */
 const gap = 0.12;
+/** The width that the ring leaves for the entry's name, in pixels, and in the narrowest characters. */
+const nameWidth = 72;
+const maxNameLength = 20;
 
 /** The ring and caption of the entry that is being replicated. */
 export class EntryMark {
@@ -22,7 +25,7 @@ export class EntryMark {
   readonly #parts: ReadonlyMap<string, SVGPathElement>;
   readonly #name = svg("text", { class: "name", y: -13 });
   readonly #count = svg("text", { y: 4 });
-  readonly #verdict = svg("text", { class: "verdict", y: 20 });
+  readonly #verdict = svg("text", { class: "verdict", y: 18 });
   #shown = "";
 
   /** The mark stays hidden until there is an entry. */
@@ -61,11 +64,20 @@ export class EntryMark {
     for (const [name, part] of this.#parts) {
       setAttributes(part, { class: holders.includes(name) ? "part has" : "part" });
     }
-    setText(this.#name, label ?? `entry ${index}`);
+    this.#setName(label ?? `entry ${index}`);
     setText(this.#count, `on ${holders.length} of ${all}`);
     setText(this.#verdict, isSafe ? "✓ safe" : "not yet safe");
     const title = this.group.querySelector("title");
     const why = isSafe ? "a majority has it on disk: it cannot be lost" : "it can still be lost if these nodes fail";
     if (title !== null) setText(title, `Entry ${index} of term ${term} is on ${holders.join(", ")}: ${why}`);
+  }
+
+  /** Shortens the name at its start until it fits the ring. The end of a write's label is its value. */
+  #setName(name: string): void {
+    const characters = [...name];
+    setText(this.#name, name);
+    for (let kept = maxNameLength; kept > 0 && this.#name.getComputedTextLength() > nameWidth; kept--) {
+      setText(this.#name, `…${characters.slice(-kept).join("")}`);
+    }
   }
 }

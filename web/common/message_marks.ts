@@ -132,7 +132,6 @@ export class MessageMarks {
       event.preventDefault();
       group.setPointerCapture(event.pointerId);
       this.#held = { id: flight.id, at: pointOf(event) };
-      actions.hold(true);
     });
     group.addEventListener("pointermove", (event) => {
       if (this.#held?.id === flight.id) this.#held.at = pointOf(event);
@@ -141,7 +140,6 @@ export class MessageMarks {
       if (this.#held?.id !== flight.id) return;
       this.#held = null;
       this.#drop(flight, pointOf(event), actions);
-      actions.hold(false);
     };
     group.addEventListener("pointerup", release);
     group.addEventListener("pointercancel", release);

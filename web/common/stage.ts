@@ -18,6 +18,8 @@ const timerLength = 2 * Math.PI * timerRadius;
  * cast the vote.
  */
 const voteRadius = 43;
+/** Always the same array, because another one rebuilds the links, and a rebuilt link loses a click in progress. */
+const noCuts: readonly string[] = [];
 
 interface NodeMarks {
   readonly group: SVGGElement;
@@ -76,7 +78,7 @@ export class Stage {
   /** Draws the cluster as it was at `ms`. */
   draw(ms: number): void {
     this.#drawnMs = ms;
-    const cut = latest(this.#tape.cuts, ms)?.links ?? [];
+    const cut = latest(this.#tape.cuts, ms)?.links ?? noCuts;
     if (cut !== this.#cut) this.#drawLinks(cut);
     for (const [name, marks] of this.#nodes) {
       const frame = latest(this.#tape.frames[name] ?? [], ms);

@@ -38,6 +38,8 @@ const idlePace = 0.15;
 const longestFrameMs = 50;
 /** Maximum number of notes (lines in the list of events) shown. The user can seek back to see older notes. */
 const listedNotes = 60;
+/** "Step" advances the simulation by this many milliseconds at a time, so it may show a moment that much earlier. */
+const stepMs = 1;
 
 export class Player {
   readonly #source: Source;
@@ -48,13 +50,18 @@ export class Player {
   readonly #play = byId("play", HTMLButtonElement);
   readonly #notes = byId("notes", HTMLOListElement);
   readonly #listening = new AbortController();
+  readonly #items = new WeakMap<Note, HTMLLIElement>();
   #viewMs: number;
+  /** The moment that is drawn. It stays behind {@link #viewMs} while the user holds the pointer down. */
+  #drawnMs: number;
+  #isRewound = false;
   #isPlaying = false;
   #isHeld = false;
   #isClosed = false;
   #frameMs = 0;
   #pace = idlePace;
-  #listed: Note | undefined;
+  /** The newest note in the list; null until the list is drawn. */
+  #listed: Note | undefined | null = null;
   /** The latest move. Moves take turns, because a simulation cannot run twice at once. */
   #moving = Promise.resolve();
 
@@ -62,14 +69,12 @@ export class Player {
   constructor(source: Source) {
     this.#source = source;
     this.#viewMs = source.endMs;
-    const { actions } = source;
-    const hold = (isHeld: boolean): void => {
-      this.#isHeld = isHeld;
-    };
-    this.#stage = new Stage(byId("stage", SVGSVGElement), source.tape, actions === null ? null : { ...actions, hold });
+    this.#drawnMs = source.endMs;
+    this.#stage = new Stage(byId("stage", SVGSVGElement), source.tape, source.actions);
     this.#logs = new Logs(byId("logs", HTMLTableElement), source.tape, source.marked);
     this.#notes.replaceChildren();
     this.#listen();
+    this.#holdWhilePressed();
     requestAnimationFrame((nowMs) => this.#frame(nowMs));
   }
 
@@ -87,11 +92,18 @@ export class Player {
   /** Shows another moment. */
   seek(ms: number): void {
     this.#viewMs = Math.max(this.#source.beginMs, Math.min(ms, this.#source.endMs));
+    this.#isRewound = this.#source.endMs - this.#viewMs > stepMs;
   }
 
   /** Seeks to the end of the tape, where the user can interact with the cluster. */
   toEnd(): void {
-    this.seek(Infinity);
+    if (this.#isRewound) this.seek(Infinity);
+  }
+
+  /** Whether the user may change what is shown. If that is the past, the page says so. */
+  allowsChange(): boolean {
+    if (this.#isRewound) setText(byId("refusal", HTMLElement), "Nothing was done: the past cannot be changed.");
+    return !this.#isRewound;
   }
 
   /** Stops playback and removes the event listeners. */
@@ -109,18 +121,43 @@ export class Player {
     this.#play.addEventListener("click", toggle, { signal });
     byId("forward", HTMLButtonElement).addEventListener("click", () => this.#step(1), { signal });
     byId("back", HTMLButtonElement).addEventListener("click", () => this.#step(-1), { signal });
+    byId("present", HTMLButtonElement).addEventListener("click", () => {
+      this.toEnd();
+      this.isPlaying = true;
+    }, { signal });
     this.#timeline.addEventListener("input", () => {
       this.isPlaying = false;
       this.seek(Number(this.#timeline.value));
     }, { signal });
     document.addEventListener("keydown", (event) => {
       const { target } = event;
-      if (event.key !== " " || (target instanceof Element && target.closest("input[type=text], button, a, summary"))) {
-        return;
-      }
+      const needsSpace = target instanceof Element && target.matches("[type=text], button:not([aria-pressed=true])");
+      if (event.key !== " " || needsSpace) return;
       event.preventDefault();
       toggle();
     }, { signal });
+    // A button that the mouse has clicked gives up the focus, so that Space pauses instead of pressing it again.
+    document.addEventListener("click", ({ target, detail }) => {
+      if (detail > 0 && target instanceof HTMLButtonElement) target.blur();
+    }, { signal });
+  }
+
+  /**
+   * Stops time while the pointer is down on the picture or the events. A click is lost if its element moves away, or if
+   * a message moves over it, before the release.
+   */
+  #holdWhilePressed(): void {
+    const { signal } = this.#listening;
+    for (const id of ["stage", "notes"]) {
+      byId(id, Element).addEventListener("pointerdown", (event) => {
+        this.#isHeld = event instanceof PointerEvent && event.button === 0;
+      }, { signal });
+    }
+    for (const type of ["pointerup", "pointercancel", "contextmenu"]) {
+      document.addEventListener(type, () => {
+        this.#isHeld = false;
+      }, { signal });
+    }
   }
 
   async #frame(nowMs: number): Promise<void> {
@@ -130,23 +167,29 @@ export class Player {
     if (this.#isPlaying && !this.#isHeld) {
       await this.#move(() => this.#advanceBy(passedMs * this.#currentPace() * 2 ** Number(this.#speed.value)));
     }
+    if (this.#isClosed) return;
     this.#draw();
     requestAnimationFrame((nextMs) => this.#frame(nextMs));
   }
 
-  #move(move: () => Promise<void>): Promise<void> {
-    this.#moving = this.#moving.then(move);
+  /** Seeks to the moment that `move` returns, unless the user has chosen another one meanwhile. */
+  #move(move: () => Promise<number>): Promise<void> {
+    this.#moving = this.#moving.then(async () => {
+      const fromMs = this.#viewMs;
+      const toMs = await move();
+      if (this.#viewMs === fromMs) this.seek(toMs);
+    });
     return this.#moving;
   }
 
-  async #advanceBy(byMs: number): Promise<void> {
+  async #advanceBy(byMs: number): Promise<number> {
     const untilMs = this.#viewMs + byMs;
     const { advance } = this.#source;
     if (untilMs > this.#source.endMs) {
       if (advance === null) this.isPlaying = false;
       else await advance(untilMs);
     }
-    this.seek(untilMs);
+    return untilMs;
   }
 
   /**
@@ -169,17 +212,20 @@ export class Player {
       for (let tries = 0; direction === 1 && advance !== null && tries < 1_000; tries++) {
         // The arrival of a message in flight is known before the simulation has reached it.
         if (next !== null && next <= this.#source.endMs) break;
-        await advance(this.#source.endMs + 1);
+        await advance(this.#source.endMs + stepMs);
         next = nextMoment(tape, this.#viewMs, direction);
       }
-      if (next !== null) this.seek(next);
+      return next ?? this.#viewMs;
     });
   }
 
   #draw(): void {
-    const { tape, beginMs, endMs } = this.#source;
-    this.#stage.draw(this.#viewMs);
-    this.#logs.draw(this.#viewMs);
+    const { tape, beginMs, endMs, actions } = this.#source;
+    if (!this.#isHeld) this.#drawnMs = this.#viewMs;
+    this.#stage.draw(this.#drawnMs);
+    this.#logs.draw(this.#drawnMs);
+    setAttributes(byId("past", HTMLElement), { hidden: !this.#isRewound || actions === null });
+    if (!this.#isRewound) setText(byId("refusal", HTMLElement), "");
     setAttributes(this.#timeline, { min: beginMs, max: endMs });
     this.#timeline.value = String(this.#viewMs);
     const text = `${(this.#viewMs / 1000).toFixed(3)} s`;
@@ -189,20 +235,32 @@ export class Player {
 
   /** Lists the latest notes up to the current moment, newest first. */
   #listNotes(notes: readonly Note[]): void {
-    const count = countUntil(notes, ({ atMs }) => atMs, this.#viewMs);
+    const count = countUntil(notes, ({ atMs }) => atMs, this.#drawnMs);
     const newest = notes[count - 1];
     if (newest === this.#listed) return;
     this.#listed = newest;
     setText(byId("said", HTMLParagraphElement), newest?.text ?? "");
-    const listed = notes.slice(Math.max(0, count - listedNotes), count).reverse();
-    this.#notes.replaceChildren(...listed.map((note) => {
-      const time = html("button", { type: "button", title: "Show this moment" }, `${(note.atMs / 1000).toFixed(2)} s`);
-      time.addEventListener("click", () => {
-        this.isPlaying = false;
-        this.seek(note.atMs);
-      });
-      return html("li", { class: note.kind }, time, " ", note.text);
-    }));
+    const story = notes.findLast(({ kind }, at) => at < count && kind === "story");
+    setText(byId("story", HTMLParagraphElement), story?.text ?? "");
+    // Items that stay are left in place, so that they keep the focus.
+    const items = notes.slice(Math.max(0, count - listedNotes), count).reverse().map((note) => this.#itemOf(note));
+    for (const item of this.#notes.querySelectorAll("li")) if (!items.includes(item)) item.remove();
+    for (const [at, item] of items.entries()) {
+      if (!item.isConnected) this.#notes.insertBefore(item, this.#notes.children.item(at));
+    }
+  }
+
+  #itemOf(note: Note): HTMLLIElement {
+    const known = this.#items.get(note);
+    if (known !== undefined) return known;
+    const time = html("button", { type: "button", title: "Show this moment" }, `${(note.atMs / 1000).toFixed(2)} s`);
+    time.addEventListener("click", () => {
+      this.isPlaying = false;
+      this.seek(note.atMs);
+    });
+    const item = html("li", { class: note.kind }, time, " ", note.text);
+    this.#items.set(note, item);
+    return item;
   }
 }
 

@@ -9,6 +9,7 @@ import { tokenize } from "../../shell/repl/tokenize.ts";
 import { byId, html, setAttributes, setText } from "../common/elements.ts";
 import { Player, type Source } from "./player.ts";
 import { type Scene, scenes } from "./scenes.ts";
+import { startScript } from "./script.ts";
 import { forgetBefore } from "../common/tape.ts";
 import { World } from "./world.ts";
 
@@ -43,6 +44,10 @@ const live: Scene = {
 class Show {
   readonly world: World;
   readonly #player: Player;
+  /** The client's calls that have no answer yet, as the user typed them. */
+  readonly #pending = new Set<{ readonly text: string }>();
+  #outcome = "";
+  #stopScript = (): void => {};
   #isClosed = false;
 
   private constructor(world: World) {
@@ -57,11 +62,11 @@ class Show {
         return world.nowMs;
       },
       actions: {
-        power: (name) => this.act(() => world.node(name)?.power === "off" ? world.powerOn(name) : world.powerOff(name)),
-        link: (one, other) => this.act(() => world.setCut(one, other, !world.isCut(one, other))),
-        lose: (id) => world.lose(id),
-        delay: (id, byMs) => world.delay(id, byMs),
-        hold: () => {},
+        power: (name) =>
+          this.actOnView(() => world.node(name)?.power === "off" ? world.powerOn(name) : world.powerOff(name)),
+        link: (one, other) => this.actOnView(() => world.setCut(one, other, !world.isCut(one, other))),
+        lose: (id) => this.#drag(() => world.lose(id)),
+        delay: (id, byMs) => this.#drag(() => world.delay(id, byMs)),
       },
       advance: (untilMs) => this.#advance(untilMs),
       marked: null,
@@ -75,7 +80,9 @@ class Show {
     await world.simulation.run(() => scene.prepare(world));
     world.tape.notes.length = 0;
     const show = new Show(world);
-    scene.play(world).catch((error) => world.narrate(`The scene failed: ${error.message}`));
+    // The live scene's client keeps writing, whatever the user does.
+    if (scene.id === live.id) void scene.play(world);
+    else show.#stopScript = startScript(scene, world);
     show.#player.isPlaying = !matchMedia("(prefers-reduced-motion: reduce)").matches;
     return show;
   }
@@ -86,8 +93,30 @@ class Show {
    */
   act(change: () => void): void {
     this.#player.toEnd();
+    this.#stopScript();
     change();
     this.#player.isPlaying = true;
+  }
+
+  /** Like {@link act}, for a change to something in the picture. It is refused while that shows the past. */
+  actOnView(change: () => void): void {
+    if (this.#player.allowsChange()) this.act(change);
+  }
+
+  /** Makes a call of the client, and keeps {@link callStatus} up to date. */
+  call(text: string, run: (world: World) => Promise<string>): void {
+    const call = { text };
+    this.#pending.add(call);
+    this.act(async () => {
+      this.#outcome = await run(this.world);
+      this.#pending.delete(call);
+    });
+  }
+
+  /** The calls that are pending, or else the outcome of the last one. */
+  get callStatus(): string {
+    if (this.#pending.size === 0) return this.#outcome;
+    return `Waiting for the answer to ${[...this.#pending].map(({ text }) => text).join(", ")} …`;
   }
 
   /** Stops the player and the simulation. */
@@ -95,6 +124,13 @@ class Show {
     this.#isClosed = true;
     this.#player.close();
     this.world[Symbol.dispose]();
+  }
+
+  /** Unlike other changes, a drag leaves playback paused, so that the user can drag several messages. */
+  #drag(change: () => void): void {
+    if (!this.#player.allowsChange()) return;
+    this.#stopScript();
+    change();
   }
 
   async #advance(untilMs: number): Promise<void> {
@@ -115,7 +151,7 @@ function sceneOf(id: string): Scene {
   return scenes.find((one) => one.id === id) ?? { ...live, world: { ...live.world, nodes } };
 }
 
-/** Updates the client's statistics and the kill button on every animation frame. */
+/** Updates the client's status and the kill button on every animation frame. */
 function updateControls(): void {
   const { leader, tape } = show?.world ?? { leader: null, tape: null };
   byId("kill", HTMLButtonElement).disabled = leader === null;
@@ -123,6 +159,7 @@ function updateControls(): void {
   const writes = `${tally.writes} ${tally.writes === 1 ? "write" : "writes"} acknowledged`;
   const text = isLive ? `${writes}; the longest took ${(tally.longestMs / 1000).toFixed(2)} s of simulated time.` : "";
   setText(byId("tally", HTMLParagraphElement), text);
+  setText(byId("call", HTMLParagraphElement), show?.callStatus ?? "");
   requestAnimationFrame(updateControls);
 }
 
@@ -159,13 +196,12 @@ function choose(id: string): void {
 }
 
 /** Applies a change to the cluster. If the scene is still starting, the change waits for it. */
-function act(change: (world: World) => unknown): void {
+function whenStarted(change: (show: Show) => void): void {
   const hint = byId("hint", HTMLParagraphElement);
   setText(hint, "Waiting for the servers to start …");
   starting = starting.then(() => {
-    const current = show;
-    setText(hint, current === null ? "Nothing was done, because the scene did not start. Choose another scene" : "");
-    current?.act(() => change(current.world));
+    setText(hint, show === null ? "Nothing was done, because the scene did not start. Choose another scene" : "");
+    if (show !== null) change(show);
   }).catch((error) => setText(hint, `That failed: ${error.message}`));
 }
 
@@ -179,8 +215,9 @@ function command(text: string): void {
   const verb = name.toLowerCase().replace(/^del$/, "delete");
   const takesValue = verb === "put" || verb === "append";
   const takesOnlyKey = verb === "get" || verb === "delete";
-  if (takesValue && args.length === 2) return act((world) => world[verb](key, value));
-  if (takesOnlyKey && args.length === 1) return act((world) => world[verb](key));
+  const call = (run: (world: World) => Promise<string>): void => whenStarted((show) => show.call(text.trim(), run));
+  if (takesValue && args.length === 2) return call((world) => world[verb](key, value));
+  if (takesOnlyKey && args.length === 1) return call((world) => world[verb](key));
   if (takesValue && args.length > 2) return setText(hint, "Put quotes around a value that contains spaces");
   setText(hint, "Enter put KEY VALUE, append KEY VALUE, get KEY or delete KEY");
 }
@@ -194,8 +231,14 @@ byId("client", HTMLFormElement).addEventListener("submit", (event) => {
   event.preventDefault();
   command(byId("command", HTMLInputElement).value);
 });
-byId("kill", HTMLButtonElement).addEventListener("click", () => act((world) => world.killLeader()));
-byId("mend", HTMLButtonElement).addEventListener("click", () => act((world) => world.heal()));
+byId("kill", HTMLButtonElement).addEventListener(
+  "click",
+  () => whenStarted((show) => show.actOnView(() => show.world.killLeader())),
+);
+byId("mend", HTMLButtonElement).addEventListener(
+  "click",
+  () => whenStarted((show) => show.act(() => show.world.heal())),
+);
 // These are disabled until they have their listeners. Sending the form any earlier would reload the page.
 for (const id of ["send", "mend"]) byId(id, HTMLButtonElement).disabled = false;
 updateControls();

@@ -62,6 +62,7 @@ const election: Scene = {
     await world.sleep(300);
     world.narrate(`${leader} is back: it learns of the new term and becomes a follower.`);
     world.powerOn(leader);
+    await world.sleep(300);
   },
 };
 
