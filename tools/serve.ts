@@ -21,7 +21,7 @@ const siteTypes: ReadonlyMap<string, string> = new Map([
 
 async function respond(request: Request): Promise<Response> {
   const { pathname } = new URL(request.url);
-  if (pathname.startsWith("/site/")) return await respondFromSite(pathname.replace(/\/$/, "/index.html"));
+  if (/^\/site(?:\/|$)/.test(pathname)) return await respondFromSite(pathname.replace(/\/$/, "/index.html"));
   // A clone may also hold data directories and private keys.
   const bytes = pathname.endsWith(".ts") ? await readFile(pathname) : null;
   if (bytes === null) return new Response(`The clone has no module ${pathname}; try /mod.ts\n`, { status: 404 });
@@ -31,7 +31,11 @@ async function respond(request: Request): Promise<Response> {
 async function respondFromSite(pathname: string): Promise<Response> {
   const bytes = await readFile(pathname);
   if (bytes === null) {
-    return new Response(`The clone has no file ${pathname}; run deno task build:site\n`, { status: 404 });
+    // A folder's page has relative links, which need the slash.
+    const isFolder = await readFile(`${pathname}/index.html`) !== null;
+    if (isFolder) return new Response(null, { status: 302, headers: { location: `${pathname}/` } });
+    const advice = await readFile("/site/index.html") === null ? "run deno task build:site" : "start at /site/";
+    return new Response(`The clone has no file ${pathname}; ${advice}\n`, { status: 404 });
   }
   const type = siteTypes.get(extname(pathname)) ?? "text/plain; charset=utf-8";
   return new Response(bytes, { headers: { "content-type": type } });

@@ -14,8 +14,8 @@ import { run } from "./run.ts";
 import { apiReference } from "./site_api.ts";
 import { escape, sourceListing } from "./site_code.ts";
 import { frame } from "./site_frame.ts";
-import { type Content, renderMarkdown } from "./site_markdown.ts";
-import { indexScript, passagesOf } from "./site_search.ts";
+import { type Content, type Link, renderMarkdown } from "./site_markdown.ts";
+import { indexScript, namedLinksOf, passagesOf } from "./site_search.ts";
 import { rootPath, scriptFor } from "./targets.ts";
 
 /** Returns the files in a folder of the repository and its subfolders. All paths are relative to the repository. */
@@ -35,6 +35,19 @@ function addressOf(path: string): string {
   if (isFolder(path)) return `${path}/index.html`;
   if (path.endsWith(".md")) return path.replace(/md$/, "html");
   return path.startsWith("docs/") ? path : `${path}.html`;
+}
+
+/** Comments name a guide by its file. On the page at `address`, this turns such a name into a link with its title. */
+function linkGuides(html: string, address: string, guides: readonly Link[]): string {
+  return html.replace(
+    /<pre\b.*?<\/pre>|(?:<code>)?(docs\/\w+)\.md(#[\w-]+)?(?:<\/code>)?/gs,
+    (text, name, fragment = "") => {
+      const guide = guides.find(({ target }) => target === `${name}.html`);
+      if (guide === undefined) return text;
+      const target = posix.relative(`/${posix.dirname(address)}`, `/${guide.target}`);
+      return `<a href="${target}${fragment}">${escape(guide.label)}</a>`;
+    },
+  );
 }
 
 class Site {
@@ -75,10 +88,13 @@ class Site {
       .map(([path, { title }]) => ({ label: title, target: addressOf(path) }));
     for (const [path, content] of pages) this.#write(addressOf(path), frame(addressOf(path), content, guides));
     const api = await apiReference();
-    for (const [address, content] of api.pages) this.#write(address, frame(address, content, guides));
-    const passages = [...pages].filter(([path]) => path.endsWith(".md"))
-      .flatMap(([path, content]) => passagesOf(addressOf(path), content));
-    this.#write(indexAddress, indexScript([...passages, ...api.passages]));
+    for (const [address, content] of api.pages) {
+      this.#write(address, frame(address, { ...content, html: linkGuides(content.html, address, guides) }, guides));
+    }
+    const prose = [...pages].filter(([path]) => path.endsWith(".md"));
+    const passages = prose.flatMap(([path, content]) => passagesOf(addressOf(path), content));
+    const links = prose.flatMap(([path, content]) => namedLinksOf(addressOf(path), content));
+    this.#write(indexAddress, indexScript([...passages, ...api.passages], links));
   }
 
   /** Writes the script of every page. Deno bundles it, because esbuild cannot resolve its `npm:` import. */

@@ -76,6 +76,10 @@ export function frame(path: string, { title, html, sections }: Content, guides: 
   const lists = grouped(guides);
   const isListed = lists.some(([, links]) => links.some(({ target }) => target === path));
   if (!isListed && contents !== "") lists.unshift(["This page", [{ label: title, target: path }]]);
+  // A phone has no sidebar beside the article.
+  const folded = contents === ""
+    ? ""
+    : `<nav class="on-page" aria-label="This page"><details><summary>On this page</summary>${contents}</details></nav>`;
   return `<!doctype html>
 <html lang="en">
   <head>
@@ -95,6 +99,7 @@ export function frame(path: string, { title, html, sections }: Content, guides: 
       <form id="search" role="search" data-root="${up}"></form>
       <a class="to-guides" href="#all-guides">Guides</a>${topLinks.map(link).join("")}
     </nav>
+    ${folded}
     <article>${html}</article>
     <nav id="all-guides" aria-label="Guides">${lists.map(list).join("")}</nav>
   </body>

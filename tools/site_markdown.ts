@@ -40,6 +40,8 @@ export function renderMarkdown(markdown: string, rewrite: (link: string) => stri
     walkTokens(token): void {
       if (token.type === "link") token.href = rewrite(token.href);
     },
+    // A bare URL is an example, not a link.
+    tokenizer: { url: () => undefined },
     renderer: {
       // Ignore any words after the language, as in "sh elsewhere". They are directives for the test that runs the
       // guides' examples.

@@ -22,16 +22,26 @@ async function loadIndex(root: string): Promise<MiniSearch<Passage>> {
   return MiniSearch.loadJSON(Reflect.get(globalThis, indexVariable), indexOptions);
 }
 
+/** Pages that list facts. Their many short passages would crowd out the guides, which explain. */
+const reference =
+  /^(?:api\/|tests\/|C[A-Z]+\.|docs\/(?:architecture|benchmarks|errors|flags|limits|metrics|testing)\.)/;
+
+/** An exact name comes first, and then a section that is named after the query, as "Watches" is after "watch". */
+function weightOf(id: string, heading: string, name: string): number {
+  if (heading === name) return 100;
+  if (reference.test(id)) return 0.3;
+  return ["", "s", "es"].some((plural) => heading.toLowerCase() === name.toLowerCase() + plural) ? 3 : 1;
+}
+
 /** Returns the passages that contain every word, or a word that begins with it. If there is none, tolerates typos. */
 function find(index: MiniSearch<Passage>, query: string): SearchResult[] {
   const name = query.trim().replace(/\(\)?$/, "");
   const options = {
     prefix: true,
     combineWith: "AND",
-    boost: { heading: 4, page: 2 },
-    // The API has many short passages, which would otherwise crowd out the guides. An exact name comes first.
+    boost: { heading: 4, labels: 4, page: 2 },
     boostDocument: (id: string, _term: string, stored?: Record<string, unknown>) =>
-      stored?.["heading"] === name ? 100 : id.startsWith("api/") ? 0.3 : 1,
+      weightOf(id, String(stored?.["heading"]), name),
   } as const;
   const found = index.search(query, options);
   return (found.length > 0 ? found : index.search(query, { ...options, fuzzy: 0.25 })).slice(0, maxResults);
@@ -62,6 +72,7 @@ export function enableSearch(form: HTMLFormElement): void {
   const panel = html("div", { class: "results", hidden: "" }, status, results);
   form.append(input, panel);
   let index: Promise<MiniSearch<Passage>> | null = null;
+  let listed: string | null = null;
 
   async function update(): Promise<void> {
     panel.hidden = input.value.trim() === "";
@@ -69,6 +80,9 @@ export function enableSearch(form: HTMLFormElement): void {
       if (index === null) status.textContent = "Loading the index …";
       index ??= loadIndex(root);
       const loaded = await index;
+      // A click that focuses the window also focuses the field. Rebuilding the results would lose that click.
+      if (listed === input.value) return;
+      listed = input.value;
       const found = find(loaded, input.value);
       status.textContent = found.length === 0 ? `Nothing found for "${input.value}"` : "";
       results.replaceChildren(...found.map((result) => linkTo(result, root)));

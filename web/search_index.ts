@@ -16,7 +16,8 @@ export interface Passage {
 
 /** The options with which MiniSearch must both build and load the index. */
 export const indexOptions = {
-  fields: ["page", "heading", "text"],
+  // "labels" holds the labels of the links to a passage. A link from a name leads to where that name is explained.
+  fields: ["page", "heading", "text", "labels"],
   storeFields: ["page", "heading", "text"],
   // By default, symbols do not separate words, so that "ttlMs" would not be found in "{ttlMs=5}".
   tokenize: (text: string): string[] => text.match(/[\p{L}\p{N}]+/gu) ?? [],

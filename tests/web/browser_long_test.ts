@@ -59,7 +59,9 @@ async function serveSite(directory: string, cleanup: AsyncDisposableStack): Prom
   await server.prints("playground/\n");
   const url = new URL(/http:\S+playground\//.exec(server.output)[0]);
   assertStringIncludes(await Deno.readTextFile(`${rootPath}docs/playground.md`), `:4507${url.pathname}>`);
-  assertStringIncludes(await (await fetch(url)).text(), "playground.js");
+  const redirected = await fetch(url.href.slice(0, -1));
+  assertEquals(redirected.url, url.href);
+  assertStringIncludes(await redirected.text(), "playground.js");
   return `${url.origin}/site`;
 }
 
@@ -82,7 +84,7 @@ async function killTheLeader(page: BrowserPage, site: string): Promise<void> {
   await startScene(page, site, "live");
   await page.untilText("#tally", /acknowledged/);
   const leader = await untilLeader(page);
-  await page.evaluate(`document.getElementById("kill").click()`);
+  await page.click("#kill");
   await page.untilText("#stage .node.off .name", new RegExp(`^${leader}$`));
   await untilLeader(page, `(?!${leader})n\\d`);
   const [writes] = await page.untilText("#tally", /^\d+/);
@@ -116,9 +118,7 @@ async function replayTrace(page: BrowserPage, site: string, directory: string): 
   await untilLeader(page);
   assertNotEquals(await page.texts("#logs td"), []);
   const [end] = await page.untilText("#time", /.+/);
-  await page.evaluate(
-    `document.getElementById("line").value = 0; document.getElementById("line").dispatchEvent(new Event("input"))`,
-  );
+  await page.click("#line", 0.1);
   await page.untilText("#time", new RegExp(`^(?!${RegExp.escape(end)}$).`));
 }
 
@@ -138,7 +138,7 @@ async function readNewGuide(page: BrowserPage, site: string): Promise<void> {
   assertNotEquals(await color(".hljs-keyword"), await color("pre code"));
   await page.allowClipboard();
   for (const [at, code] of ['const tag = "<b>";', "balsa get color"].entries()) {
-    await page.evaluate(`document.querySelectorAll(".block button")[${at}].click()`);
+    await page.click(`.block:nth-of-type(${at + 1}) button`);
     await page.untilText(`.block:nth-of-type(${at + 1}) button`, /^Copied$/);
     await page.evaluate("navigator.clipboard.readText().then((text) => document.title = `pasted ${text}`)");
     await page.untilText("title", new RegExp(`^pasted ${RegExp.escape(code)}$`));
@@ -206,17 +206,22 @@ async function search(page: BrowserPage, site: string): Promise<void> {
   assertStringIncludes((await page.texts("#search span")).join(), "no <img src=missing> in");
   await find("<img src=xqzxqzxqz>", "p", 'Nothing found for "<img src=xqzxqzxqz>"');
   await find("quaga", "mark", "quagga");
-  await page.leaveBy(`document.getElementById("search").requestSubmit()`);
+  await page.follow("#search a");
   await page.untilText("h2:target", /^Zebras/);
+  await find("testMachine", "b", "testMachine");
+  await page.leaveBy(`document.getElementById("search").requestSubmit()`);
+  await page.untilText("h1", /testMachine/);
 }
 
 async function sendCommands(page: BrowserPage, site: string): Promise<void> {
-  const sending = (command: string): string =>
-    `${typing("#command", command)} document.getElementById("send").click();`;
+  const send = async (command: string): Promise<void> => {
+    await page.evaluate(typing("#command", command));
+    await page.click("#send");
+  };
   await startScene(page, site, "election");
   // Choose a scene and send a command in one task, so that the scene cannot have begun.
   const choosing = `history.replaceState(null, "", "#election"); dispatchEvent(new Event("hashchange"));`;
-  await page.evaluate(choosing + sending("put color <i>"));
+  await page.evaluate(`${choosing} ${typing("#command", "put color <i>")} client.requestSubmit()`);
   await page.untilText("#notes li", /put color <i>: done/);
   const steps = [
     ["append color ish", "done", "+ish"],
@@ -226,24 +231,23 @@ async function sendCommands(page: BrowserPage, site: string): Promise<void> {
   ] as const;
   for (const [command, outcome, cell] of steps) {
     // The shell's spellings work too.
-    await page.evaluate(sending(outcome === "done" ? command : command.replace("delete", "del").replace("get", "Get")));
+    await send(outcome === "done" ? command : command.replace("delete", "del").replace("get", "Get"));
     await page.untilText("#notes li", new RegExp(RegExp.escape(`${command}: ${outcome}`)));
     await page.untilText("#logs td .cell", new RegExp(`^${RegExp.escape(cell)}$`));
   }
-  await page.evaluate(sending(`put 'my key' "two words"`));
+  await send(`put 'my key' "two words"`);
   await page.untilText("#notes li", /put my key two words: done/);
-  await page.evaluate(sending("put color two words"));
+  await send("put color two words");
   await page.untilText("#hint", /Put quotes around/);
-  await page.evaluate(sending('put color "open'));
+  await send('put color "open');
   await page.untilText("#hint", /never closed/);
-  await page.evaluate(sending("append color"));
+  await send("append color");
   await page.untilText("#hint", /append KEY VALUE/);
   await page.untilText("#log-legend li", /not known to be committed/);
 }
 
 async function browseEntryPoints(page: BrowserPage, site: string): Promise<void> {
-  const follow = (label: string): Promise<unknown> =>
-    page.leaveBy(`[...document.links].find((link) => link.textContent === "${label}").click()`);
+  const follow = (label: string): Promise<void> => page.follow(`a:text-is("${label}")`);
   await load(page, `${site}/api/index.html`);
   assertEquals((await page.texts(".namespaceItemContent > a")).slice(0, 2), ["Clerk", "KvServer"]);
   const names = { http: "HttpApi", testing: "testMachine", raft: "RaftNode" };

@@ -8,8 +8,8 @@ import { assert, assertEquals } from "@std/assert";
 import { buildSite } from "../../tools/site.ts";
 import { BrowserPage } from "../runtimes/browser_page.ts";
 import { skipsChromium } from "../runtimes/chromium.ts";
-import { until } from "../support/until.ts";
-import { click, untilValue } from "./page_steps.ts";
+import { untilValue } from "./page_steps.ts";
+import { playgroundSteps } from "./playground_steps.ts";
 
 const contentTypes: Readonly<Record<string, string>> = { html: "text/html", js: "text/javascript", css: "text/css" };
 
@@ -21,42 +21,42 @@ function serve(directory: string): Deno.HttpServer<Deno.NetAddr> {
   });
 }
 
-/** Returns the moment that the playground shows after its next two frames, in milliseconds. */
-async function shownMs(page: BrowserPage): Promise<number> {
-  const frame = "await new Promise(requestAnimationFrame);";
-  return Number(await page.evaluate(`(async () => { ${frame} ${frame} return line.value; })()`));
-}
-
-async function stepAfterPause(page: BrowserPage, site: string): Promise<void> {
-  await page.open(`${site}/docs/playground/index.html#live`);
-  await page.untilText("#tally", /acknowledged/);
-  await click(page, "#play");
-  for (let steps = 0; steps < 12; steps++) {
-    const beforeMs = await shownMs(page);
-    await click(page, "#forward");
-    await until(`a step from ${beforeMs} ms`, async () => await shownMs(page) > beforeMs);
-  }
-}
-
-async function replayScene(page: BrowserPage, site: string): Promise<void> {
-  for (const [id, control] of [["election", '[data-scene="election"]'], ["nodes-3", '[href="#nodes-3"]']] as const) {
-    await page.open(`${site}/docs/playground/index.html#${id}`);
-    await page.untilText("#play", /^Pause$/);
-    await page.untilText("#stage .name", /^n1$/);
-    await click(page, "#play");
-    await page.untilText("#play", /^Play$/);
-    await click(page, control);
-    await page.untilText("#play", /^Pause$/);
-  }
+async function searchFor(page: BrowserPage, query: string): Promise<void> {
+  await page.evaluate(
+    `((it) => (it.value = "${query}", it.dispatchEvent(new Event("input"))))(document.querySelector("#search input"))`,
+  );
 }
 
 async function findStaticMethod(page: BrowserPage, site: string): Promise<void> {
   await page.open(`${site}/index.html`);
   for (const name of ["KvServer.start", "RaftServer.start", "Clerk.put"]) {
-    const field = `document.querySelector("#search input")`;
-    await page.evaluate(`${field}.value = "${name}"; ${field}.dispatchEvent(new Event("input"))`);
+    await searchFor(page, name);
     await untilValue(page, `document.querySelector("#search a b")?.textContent`, name);
   }
+}
+
+async function findExplanation(page: BrowserPage, site: string): Promise<void> {
+  await page.open(`${site}/index.html`);
+  const guides = { transact: "modelling.html#commit-several-writes-together", watch: "store.html#watches" };
+  for (const [query, guide] of Object.entries(guides)) {
+    await searchFor(page, query);
+    await untilValue(page, `document.querySelector('#search a[href^="docs/"]')?.getAttribute("href")`, `docs/${guide}`);
+  }
+}
+
+async function useContentsOnPhone(page: BrowserPage, site: string): Promise<void> {
+  await page.resize(390, 700);
+  await page.open(`${site}/docs/store.html`);
+  await page.click(".on-page summary");
+  await page.click('.on-page [href="#watches"]');
+  await page.untilText("h2:target", /^Watches$/);
+  await page.resize(1280, 720);
+}
+
+async function openPlaygroundFromGuide(page: BrowserPage, site: string): Promise<void> {
+  await page.open(`${site}/docs/playground.html`);
+  await page.follow('article a[href="playground/index.html"]');
+  await page.untilText("#stage .name", /^n1$/);
 }
 
 async function followTypeParameters(page: BrowserPage, site: string, directory: string): Promise<void> {
@@ -88,8 +88,10 @@ Deno.test("the site's controls work in Chromium", { ignore: await skipsChromium(
   const site = `http://127.0.0.1:${cleanup.use(serve(directory)).addr.port}`;
   const page = cleanup.use(await BrowserPage.start());
   const steps = {
-    'each "Step" after "Pause" moves on': stepAfterPause,
-    "a click on the current scene replays it": replayScene,
+    ...playgroundSteps,
+    "the playground's guide links to it": openPlaygroundFromGuide,
+    "on a phone, a guide has a table of contents": useContentsOnPhone,
+    "a search for a call finds the guide that explains it before the others": findExplanation,
     "a search for a method finds its reference first": findStaticMethod,
     "each link to a type parameter has a target": followTypeParameters,
   };

@@ -28,6 +28,8 @@ Deno.test("site: every link points to an existing file and anchor, and every exp
     const broken: string[] = [];
     for (const [file, text] of texts) {
       if (!file.endsWith(".html")) continue;
+      if (/href="https?:\/\/(?:HOST|[\w.]*example\.com)/.test(text)) broken.push(`${file} links to a placeholder`);
+      if (file.startsWith("api/") && /docs\/\w+\.md/.test(text)) broken.push(`${file} names a guide by its file`);
       for (const [, link = ""] of text.matchAll(/(?:href|src)="([^"]+)"/g)) {
         if (/^(?:https?|data):/.test(link)) continue;
         const { pathname, hash } = new URL(link, `http://host/folder/${file}`);

@@ -273,7 +273,7 @@ Deno.test({
     await all.open(`http://${survivor}`);
     const add = async (title: string): Promise<void> => {
       await all.evaluate(`form.text.value = ${JSON.stringify(title)}; form.oninput()`);
-      await all.press("input", "Enter");
+      await all.click("#form button");
       await until("the form to be cleared", async () => await all.evaluate("form.text.value") === "");
     };
     const untilShown = (page: BrowserPage, ...titles: string[]): Promise<void> => {
@@ -295,7 +295,7 @@ Deno.test({
     await add("Leak #bug #gui");
     await untilShown(all, "Leak #bug #gui", "Idea", "<b>Crash</b> #bug");
     await untilShown(bugs, "Leak #bug #gui", "<b>Crash</b> #bug");
-    await bugs.press("#list p:last-child button", "Enter");
+    await bugs.click("#list p:last-child button");
     await untilShown(all, "Leak #bug #gui", "Idea");
     await untilShown(bugs, "Leak #bug #gui");
     assertEquals([bugs.errors, all.errors], [[], []]);
