@@ -56,7 +56,7 @@ function linesOf(html: string): string[] {
 /** Returns the name of the function, class or method that a line declares, or null. */
 function declaredIn(line: string): string | null {
   const [, outer, method] =
-    /^(?:export )?(?:async )?(?:function|class|interface|type|const) (\w+)|^ {2}(?:async |static |get )*#?(\w+)\(.*\{$/
+    /^(?:export )?(?:async )?(?:function|class|interface|type|const) (\w+)|^ {2}(?:async |static |get |readonly )*#?(\w+)(?: = )?\((?:.*\{)?$/
       .exec(line) ?? [];
   return outer ?? method ?? null;
 }
