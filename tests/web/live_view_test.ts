@@ -59,6 +59,23 @@ Deno.test("live page: the headline summarizes the cluster's health", () => {
   assertEquals(headline(up("n1", { state: "waiting", waiting: "n1 waits for n2" })), ["n1 waits for n2", "bad"]);
 });
 
+Deno.test("live page: a store that refuses writes does not look healthy", () => {
+  const using = (storeBytes: number, quotaBytes = 1_000) => ({ figures: { storeBytes, quotaBytes } });
+  const verdict = (own: Partial<ServiceStatus>, other = own) =>
+    verdictOf(cluster(up("n1", other), up("n2", { role: "leader", lastApplied: 10, ...own }), up("n3")));
+  assertEquals([0, 899, 900, 990, 1_200].map((bytes) => verdict(using(bytes)).kind), [
+    "good",
+    "good",
+    "warning",
+    "bad",
+    "bad",
+  ]);
+  assertMatch(verdict(using(995)).text, /^The store is full: it uses 995 B of 1000 B, .* All 3 members answer/);
+  assertEquals([verdict(using(5, 0)).kind, verdict(using(10), using(1_000)).kind], ["good", "good"]);
+  assertEquals([verdict({ isDiskFull: true }, {}).kind, verdict({}, { isDiskFull: true }).kind], ["bad", "warning"]);
+  assertMatch(verdict({}, { leader: "n2", notReady: "the disk hangs" }).text, /^n1 needs attention/);
+});
+
 Deno.test("live page: a member that only other members reach counts as running", () => {
   const farFollower = cluster(up("n1"), up("n2", { role: "leader", peers: peers(true) }), down("n3"));
   assertEquals(verdictOf(farFollower).text, "n3 does not answer n1. n2 leads term 4, and is connected to n3.");

@@ -11,13 +11,18 @@ export interface Verdict {
   /** The text of the summary. */
   readonly text: string;
   /**
-   * `good` if all members are running, `warning` if some are down but a majority is running, and `bad` if the cluster
-   * is unavailable.
+   * `good` if all members are healthy, `bad` if the cluster is unavailable or refuses writes, and otherwise `warning`.
    */
   readonly kind: "good" | "warning" | "bad";
 }
 
 const number = new Intl.NumberFormat("en");
+
+/**
+ * The shares of its quota at which a store is nearly full, as in the alert for Prometheus, and full. It stops short of
+ * its quota, by less than the size of the write that it refuses.
+ */
+const usage = { nearlyFull: 0.9, full: 0.99 };
 
 /** Returns a member's status if it is running, otherwise null. */
 function running(report: MemberReport): ServiceStatus | null {
@@ -104,6 +109,32 @@ export function summaryOf(cluster: ClusterStatus): string {
 
 /** Describes the cluster's health in a sentence or two. */
 export function verdictOf(cluster: ClusterStatus): Verdict {
+  const verdicts = [...quotaVerdicts(cluster), ...memberVerdicts(cluster), availabilityOf(cluster)];
+  const worst = (["bad", "warning"] as const).find((kind) => verdicts.some((verdict) => verdict.kind === kind));
+  return { text: verdicts.map(({ text }) => text).join(" "), kind: worst ?? "good" };
+}
+
+function quotaVerdicts(cluster: ClusterStatus): Verdict[] {
+  const { storeBytes, quotaBytes } = latestFiguresOf(cluster);
+  const share = Number(quotaBytes) > 0 ? Number(storeBytes) / Number(quotaBytes) : 0;
+  if (!(share >= usage.nearlyFull)) return [];
+  const isFull = share >= usage.full;
+  const text = `The store is ${isFull ? "full" : "nearly full"}: it uses ${bytes(Number(storeBytes))} of ` +
+    `${bytes(Number(quotaBytes))}, and refuses writes that do not fit. Delete data, or raise the quota.`;
+  return [{ text, kind: isFull ? "bad" : "warning" }];
+}
+
+/** Reports the members that run and answer, but do not work as they should. */
+function memberVerdicts({ members }: ClusterStatus): Verdict[] {
+  return members.flatMap((member): Verdict[] => {
+    const status = running(member);
+    if (status === null || problemOf(member) === "") return [];
+    if (!status.isDiskFull) return [{ text: `${member.id} needs attention; see below.`, kind: "warning" }];
+    return [{ text: `${member.id} has a full disk.`, kind: status.role === "leader" ? "bad" : "warning" }];
+  });
+}
+
+function availabilityOf(cluster: ClusterStatus): Verdict {
   const { self, voters, nonVoters = [], members } = cluster;
   const own = members.find(({ id }) => id === self);
   if (own?.kind === "up" && own.status.state === "waiting") return { text: own.status.waiting, kind: "bad" };
@@ -186,10 +217,14 @@ export function problemOf(report: MemberReport): string {
  * Returns the number of keys as the most up-to-date member reports it; null if the state machine is not a key-value
  * store.
  */
-export function keyCountOf({ members }: ClusterStatus): number | null {
-  const statuses = members.flatMap((member) => running(member) ?? []);
-  const { keys, openKvKeys = 0 } = statuses.sort((one, other) => other.lastApplied - one.lastApplied)[0]?.figures ?? {};
+export function keyCountOf(cluster: ClusterStatus): number | null {
+  const { keys, openKvKeys = 0 } = latestFiguresOf(cluster);
   return keys === undefined ? null : Number(keys) + Number(openKvKeys);
+}
+
+function latestFiguresOf({ members }: ClusterStatus): ServiceStatus["figures"] {
+  const statuses = members.flatMap((member) => running(member) ?? []);
+  return statuses.sort((one, other) => other.lastApplied - one.lastApplied)[0]?.figures ?? {};
 }
 
 /**
