@@ -179,14 +179,17 @@ export abstract class ClientCore implements ClosableClient {
     this.longPoll(query, { waitMs: cancelMs, signal: timeout.signal, isBookkeeping: true }).then(end, end);
   }
 
-  /** Returns the catalogs of the collections whose names begin with `prefix`. */
-  async readCatalogs(prefix: string, options: GetOptions): Promise<RangeEntry[]> {
-    const pages: Page<RangeEntry>[] = [];
+  /** Returns the catalogs of the collections whose names begin with `prefix`; of each shard, the first `max`. */
+  async readCatalogs(prefix: string, options: GetOptions, max = Infinity): Promise<RangeEntry[]> {
+    const catalogs: RangeEntry[] = [];
+    let cursor: string | null = null;
     do {
-      const cursor = pages.at(-1)?.cursor ?? null;
-      pages.push(await this.ask({ kind: "collections", prefix, cursor, limit: defaultPageKeys }, options, pageOf));
-    } while (pages.at(-1)?.cursor !== null);
-    return pages.flatMap(({ entries }) => entries);
+      const limit = Math.min(defaultPageKeys, max - catalogs.length);
+      const page: Page<RangeEntry> = await this.ask({ kind: "collections", prefix, cursor, limit }, options, pageOf);
+      catalogs.push(...page.entries);
+      cursor = page.cursor;
+    } while (cursor !== null && catalogs.length < max);
+    return catalogs;
   }
 
   /** Returns the shard that has a lock; 0 without shards. */

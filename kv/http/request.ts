@@ -5,6 +5,7 @@
  * @module
  */
 import { Problem } from "./replies.ts";
+import { parseJson } from "../state/collections/index_keys.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 import { consistencies } from "../../raft/rsm/service/client/contracts/options.ts";
 
@@ -42,6 +43,15 @@ const strings: ParameterType<string[]> = {
   schema: { type: "array", items: text.schema },
   parse: (text) => [text],
   isList: true,
+};
+
+const jsonArray: ParameterType<unknown[]> = {
+  expected: 'a JSON array, such as ["red",7]',
+  schema: text.schema,
+  parse(text) {
+    const parsed = parseJson(text);
+    return Array.isArray(parsed) ? parsed : undefined;
+  },
 };
 
 /** An integer. Its range is checked by the Clerk. */
@@ -89,6 +99,8 @@ export const parameterTypes = {
   to: text,
   cursor: text,
   after: text,
+  index: text,
+  equals: jsonArray,
   limit: integer,
   lease: integer,
   token: integer,

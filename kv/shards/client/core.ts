@@ -167,8 +167,9 @@ export class ShardsCore extends ClientCore {
     });
   }
 
-  override async readCatalogs(prefix: string, options: GetOptions): Promise<RangeEntry[]> {
-    return (await this.callShards(prefix, [], options, ({ core }, rest) => core.readCatalogs(prefix, rest))).flat();
+  override async readCatalogs(prefix: string, options: GetOptions, max = Infinity): Promise<RangeEntry[]> {
+    return (await this.callShards(prefix, [], options, ({ core }, rest) => core.readCatalogs(prefix, rest, max)))
+      .flat();
   }
 
   override shardOfLock(name: string): number {

@@ -12,6 +12,14 @@ export function trimToken(text: string): string {
   return text.replace(headerBom, "").trim();
 }
 
+/** Why a string that {@link hasTokenForm} rejects cannot be used. It never repeats the string, which may be a secret. */
+export const notAToken = "this is no access token; a token has the form NAME.SECRET, as balsa token add prints it";
+
+/** Whether a string could be an access token. */
+export function hasTokenForm(text: string): boolean {
+  return /^[\w-]{1,64}\.[\w-]{1,128}$/.test(text);
+}
+
 /** Returns the token in the value of an `Authorization` header, or "" if it has none. */
 export function bearerToken(header: string): string {
   return trimToken(/^Bearer +(.+)$/i.exec(header)?.[1] ?? "");

@@ -39,6 +39,8 @@ const needs: Readonly<Record<string, readonly [right: "read" | "write" | "any", 
   listKeys: ["read", "GET /v1/keys?prefix=app/"],
   deleteKeys: ["write", "DELETE /v1/keys?prefix=app/"],
   countKeys: ["read", "GET /v1/count?prefix=app/"],
+  listCollections: ["read", "GET /v1/collections?prefix=app/"],
+  listRecords: ["read", "GET /v1/records/app/users"],
   runTransaction: ["write", "POST /v1/txn", '{"then":[{"kind":"delete","key":"app/a"}]}'],
   watchKeys: ["read", "GET /v1/watch?prefix=app/&after=1"],
   grantLease: ["write", "POST /v1/leases"],
@@ -100,6 +102,12 @@ Deno.test("http: a token may begin with the byte-order mark of its file", () =>
   withApi({}, async (client, cluster) => {
     const token = await tokensOf(cluster).add({ ...none, name: "ops", admin: true, write: true });
     assertEquals(await client.brief("PUT /v1/kv/a", "1", bearer(`\xef\xbb\xbf${token}`)), "204");
+  }));
+
+Deno.test("http: what is no token is told apart from a header without Bearer", () =>
+  withApi({}, async (client) => {
+    assertStringIncludes((await client.send("GET /v1/kv/a", null, bearer("wrong"))).text, "this is no access token");
+    assertStringIncludes((await client.send("GET /v1/kv/a", null, { authorization: "a.b" })).text, "write Bearer");
   }));
 
 Deno.test("http: by default, the API is closed whenever the cluster has no tokens", () =>
