@@ -346,7 +346,7 @@ async function showSingleNode({ page }: World): Promise<void> {
     node.top > stage.top && node.bottom < stage.bottom
   )(...["#stage", "#stage .node"].map((it) => document.querySelector(it).getBoundingClientRect()))`;
   await untilValue(page, isCentered, true);
-  await page.leaveBy(`document.querySelector("#browser").click()`);
+  await page.follow("#browser");
   await page.untilText("#notice", /^The store has no keys yet/);
   await page.open("about:blank");
 }

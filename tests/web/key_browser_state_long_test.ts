@@ -5,88 +5,15 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { collection, typed } from "../../kv/collections/mod.ts";
-import { HttpApi } from "../../kv/http/mod.ts";
-import { type Clerk, KvServer, TokensClient } from "../../mod.ts";
 import { nodeCommandLine } from "../../shell/process/node_settings.ts";
-import { BrowserPage } from "../runtimes/browser_page.ts";
-import { skipsChromium } from "../runtimes/chromium.ts";
 import { freeAddress } from "../support/free_ports.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 import { until } from "../support/until.ts";
+import { keyBrowserTests, openKey, outcomeOf, save, tokenFor, useToken } from "./key_browser_world.ts";
 import { click, openBrowser, select, type, untilEditor, untilKeys, untilValue } from "./page_steps.ts";
 
-interface World {
-  readonly page: BrowserPage;
-  readonly api: string;
-  readonly address: string;
-  readonly clerk: Clerk;
-  /** Stands between the page and the API. */
-  proxy: (request: Request, forward: (request: Request) => Promise<Response>) => Promise<Response>;
-}
-
-const ignore = await skipsChromium();
+const test = keyBrowserTests();
 const hourMs = 3_600_000;
-
-async function startPage(): Promise<BrowserPage> {
-  const page = await BrowserPage.start();
-  // Chromium logs every response with an error status, including those that the page handles.
-  page.expectedErrors = /Failed to load resource/;
-  return page;
-}
-
-/** Registers a test with a store of its own, whose API is mounted in a web server. */
-function test(name: string, body: (world: World) => Promise<void>): void {
-  Deno.test(`key browser: ${name}`, { ignore }, async () => {
-    await using cleanup = new AsyncDisposableStack();
-    const dataDir = await Deno.makeTempDir({ prefix: "balsa-keys-" });
-    cleanup.defer(() => Deno.remove(dataDir, { recursive: true }));
-    const server = cleanup.use(await KvServer.start({ dataDir, listen: "127.0.0.1:0" }));
-    const { fetch } = cleanup.use(new HttpApi([server.address], { requireTokens: false }));
-    const options = { hostname: "127.0.0.1", port: 0, onListen: () => {} };
-    const web = cleanup.use(Deno.serve(options, (request): Promise<Response> => world.proxy(request, fetch)));
-    const world: World = {
-      clerk: cleanup.use(server.clerk()),
-      page: cleanup.use(await startPage()),
-      api: `http://127.0.0.1:${web.addr.port}`,
-      address: server.address,
-      proxy: (request, forward) => forward(request),
-    };
-    await body(world);
-    assertEquals(world.page.errors, []);
-  });
-}
-
-/** Opens a key in the editor, and waits for its value. */
-async function openKey(world: Pick<World, "page" | "api">, key: string): Promise<void> {
-  await openBrowser(world, key.slice(0, key.lastIndexOf("/") + 1));
-  await select(world.page, key);
-  await world.page.untilText("#details", /^Version/);
-}
-
-/** Clicks a button that writes, and returns the outcome that the editor shows. */
-async function outcomeOf(page: BrowserPage, button: string): Promise<string> {
-  await click(page, button);
-  return (await page.untilText("#result", /^(?:Saved|Deleted|Not|Cannot).*/))[0];
-}
-
-async function save(page: BrowserPage, value: string): Promise<string> {
-  await type(page, "value", value);
-  return await outcomeOf(page, "#save");
-}
-
-async function useToken(page: BrowserPage, token: string): Promise<void> {
-  if (await page.evaluate("login.hidden")) await click(page, "#access");
-  await type(page, "token", token);
-  await click(page, "#use");
-}
-
-/** Makes the cluster demand tokens, and returns one for the prefix. */
-async function tokenFor({ address }: World, prefix: string): Promise<string> {
-  await using first = new TokensClient([address]);
-  const token = await first.add({ name: "root", admin: true, read: true, write: true, prefix: null });
-  await using tokens = new TokensClient([address], { token });
-  return await tokens.add({ name: "app", admin: false, read: true, write: true, prefix });
-}
 
 test("a record keeps its indexes, and a refusal gives the store's reason", async (world) => {
   const { page, clerk } = world;
@@ -98,9 +25,9 @@ test("a record keeps its indexes, and a refusal gives the store's reason", async
   assertEquals((await links.getBy("url", "new"))?.id, "a");
   const taken = 'Not saved: the record "<i>b" has the same url, which must be unique; use another value.';
   assertEquals(await save(page, '{"url": "<i>b"}'), taken);
-  assertEquals(await save(page, '{"url": "typo}'), "Not saved: this is not valid JSON.");
+  assertEquals(await save(page, '{"url": "typo}'), "Not saved: this is not valid JSON; see line 1, column 9.");
   await click(page, "#format");
-  assertMatch(await outcomeOf(page, "#save"), /^Not saved: a record of a collection must be a JSON object/);
+  assertMatch(await outcomeOf(page, "#save"), /^Not saved: a record of a collection must be a JSON object.*column 9/);
   assertEquals(await outcomeOf(page, "#delete"), "Deleted.");
   assertEquals(await links.getBy("url", "new"), null);
 
@@ -334,13 +261,12 @@ test("a refusal names no internal call", async (world) => {
   assertMatch(await save(world.page, "1"), /^Not saved: (?!.*(?:Cannot|putIfVersion))/);
 });
 
-Deno.test('key browser: it is not "Live" beside a frozen node or without a majority', { ignore }, async () => {
+test('it is not "Live" beside a frozen node or without a majority', async ({ page }) => {
   const listen = freeAddress();
   await using cluster = ProcessCluster.start({
     commandLine: (settings) => nodeCommandLine({ ...settings, api: settings.id === "n1" ? { listen } : undefined }),
   });
   await using clerk = cluster.client();
-  await using page = await startPage();
   const api = `http://${listen}`;
   await clerk.put("a", "1");
   await until(`${api} to listen`, () => fetch(api).then((response) => response.text()).then(Boolean, () => false));

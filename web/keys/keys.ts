@@ -1,15 +1,18 @@
 /// <reference lib="dom" />
 /**
- * The entry point of the key browser. It wires up the key list, the editor and the feed of changes, and asks the user
- * for an access token.
+ * The entry point of the key browser. It wires up the key list, the table of records, the editor and the feed of
+ * changes, and asks the user for an access token.
  *
  * @module
  */
-import { byId, html, setAttributes } from "../common/elements.ts";
-import { ApiError, type Change, probe, setToken, watch } from "./keys_api.ts";
+import { byId, html, setAttributes, setText } from "../common/elements.ts";
+import { ApiError, type Change, probe, setToken, tokenLabel, watch } from "./keys_api.ts";
 import { Editor } from "./keys_editor.ts";
 import { KeyList } from "./keys_list.ts";
-import { keyLabel, linkTo, showMessage } from "./keys_view.ts";
+import { keyLabel, linkTo, type Search, showMessage, visibleName } from "./keys_view.ts";
+import { NameField } from "./name_field.ts";
+import { RecordTable } from "./record_table.ts";
+import { mayBeInternal } from "../../kv/state/collections/internal_keys.ts";
 
 /** Maximum number of changes listed. */
 const listedChanges = 50;
@@ -21,15 +24,18 @@ const pauseMs = 2_000;
 const typingMs = 200;
 
 const state = byId("state", HTMLParagraphElement);
-const prefixField = byId("prefix", HTMLInputElement);
+const prefixField = new NameField("prefix");
 const login = byId("login", HTMLFormElement);
 const tokenField = byId("token", HTMLInputElement);
 const feed = byId("changes", HTMLOListElement);
 
 const list = new KeyList({ onSelect: (key) => void editor.open(key), onDenied, onTurn });
-const editor = new Editor({ onShow, onWrite: () => list.refresh() });
+const table = new RecordTable({ onDenied, onSearch: (next) => location.hash = linkTo(prefix, editor.key, 1, next) });
+const editor = new Editor({ onShow, onWrite: () => view().refresh() });
 
 let prefix = "";
+/** Null while the page lists keys. */
+let search: Search | null = null;
 let watching = new AbortController();
 /** The state of the watch stream. */
 let stream: "Connecting …" | "Live" | "Reconnecting …" | "Not live" = "Connecting …";
@@ -38,6 +44,15 @@ let outage: string | null = null;
 /** The latest changes that are not drawn yet. */
 let undrawn: Change[] = [];
 let typing: ReturnType<typeof setTimeout> | undefined;
+
+function view(): KeyList | RecordTable {
+  return search === null ? list : table;
+}
+
+/** A table keeps its page out of the URL. */
+function pageNumber(): number {
+  return search === null ? list.page : 1;
+}
 
 function showLogin(isShown: boolean): void {
   login.hidden = !isShown;
@@ -55,16 +70,19 @@ function setStream(next: typeof stream): void {
 }
 
 /** Returns what the URL fragment names. Without a prefix, that is the key's folder. */
-function linked(): { prefix: string; key: string | null; page: number } {
+function linked(): { prefix: string; key: string | null; page: number; search: Search | null } {
   const fragment = new URLSearchParams(location.hash.slice(1));
   const key = fragment.get("key") || null;
   const page = Number(/^[1-9]\d*$/.exec(fragment.get("page") ?? "")?.[0] ?? 1);
-  return { prefix: fragment.get("prefix") ?? key?.slice(0, key.lastIndexOf("/") + 1) ?? "", key, page };
+  const prefix = fragment.get("prefix") ?? key?.slice(0, key.lastIndexOf("/") + 1) ?? "";
+  const by = /.\/$/s.test(prefix) ? fragment.get("table") : null;
+  return { prefix, key, page, search: by === null ? null : { by, values: fragment.getAll("is") } };
 }
 
 function onShow(key: string | null): void {
   list.select(key);
-  if (key !== linked().key) history.pushState(null, "", linkTo(prefix, key, list.page));
+  table.select(key);
+  if (key !== linked().key) history.pushState(null, "", linkTo(prefix, key, pageNumber(), search));
 }
 
 function onTurn(page: number): void {
@@ -74,30 +92,31 @@ function onTurn(page: number): void {
 /** Goes to the prefix of a token that covers only a part of the current one, unless the user is typing a prefix. */
 function onDenied({ allowedPrefix }: ApiError): void {
   const isBelow = allowedPrefix !== null && allowedPrefix !== prefix && allowedPrefix.startsWith(prefix);
-  if (isBelow && document.activeElement !== prefixField) replacePrefix(allowedPrefix);
+  if (isBelow && document.activeElement !== prefixField.element) replacePrefix(allowedPrefix);
   else showLogin(true);
 }
 
 function replacePrefix(wanted: string): void {
   history.replaceState(null, "", linkTo(wanted, editor.key));
-  browse(wanted, 1);
+  browse(wanted, 1, null);
 }
 
 /** Shows what the URL fragment names. Everything is kept there, so that the user can share a link. */
 function navigate(): void {
-  const { prefix: wanted, key, page } = linked();
-  if (wanted !== prefix) browse(wanted, page);
-  else if (page !== list.page) list.turnTo(page);
+  const { prefix: wanted, key, page, search: next } = linked();
+  if (wanted !== prefix || JSON.stringify(next) !== JSON.stringify(search)) browse(wanted, page, next);
+  else if (search === null && page !== list.page) list.turnTo(page);
   if (key === editor.key) return;
   if (key === null) editor.close();
   else void editor.open(key);
   // The user may have chosen to keep an unsaved edit.
-  history.replaceState(null, "", linkTo(prefix, editor.key, page));
+  history.replaceState(null, "", linkTo(prefix, editor.key, page, search));
 }
 
 function onChange(change: Change): void {
-  list.changed(change.key);
+  view().changed(change.key);
   editor.changed(change.key);
+  if (mayBeInternal(change.key) && !prefix.includes("@")) return;
   if (undrawn.push(change) > listedChanges) undrawn.shift();
 }
 
@@ -108,7 +127,7 @@ function drawChanges(): void {
     feed.prepend(html("li", {}, time, keyLabel(key, prefix), what));
   }
   while (feed.children.length > listedChanges) feed.lastElementChild?.remove();
-  list.refreshIfStale();
+  view().refreshIfStale();
   editor.refreshIfStale();
 }
 
@@ -145,7 +164,7 @@ async function follow(): Promise<void> {
 }
 
 function reload(): void {
-  list.refresh();
+  view().refresh();
   editor.changed(editor.key);
 }
 
@@ -164,17 +183,33 @@ async function checkCluster(signal: AbortSignal): Promise<void> {
   }
 }
 
-/** Shows a page of the keys with a prefix. */
-function browse(wanted: string, page: number): void {
+function drawPath(): void {
+  let path = "";
+  const folders = (prefix.match(/[^/]*\//g) ?? []).map((name) => {
+    path += name;
+    return html("a", { href: linkTo(path) }, ...visibleName(name));
+  });
+  byId("path", HTMLElement).replaceChildren(html("a", { href: linkTo("") }, "All keys"), ...folders);
+}
+
+/** Shows a page of the keys with a prefix, or a table of the records there. */
+function browse(wanted: string, page: number, next: Search | null): void {
+  view().stop();
   prefix = wanted;
+  search = next;
+  setText(byId("access", HTMLElement), tokenLabel());
   if (prefixField.value !== prefix) prefixField.value = prefix;
   undrawn = [];
   feed.replaceChildren();
-  list.browse(prefix, page);
+  drawPath();
+  byId("listing", HTMLElement).hidden = search !== null;
+  byId("records", HTMLElement).hidden = search === null;
+  if (search === null) list.browse(prefix, page);
+  else table.browse(prefix, search);
   void follow();
 }
 
-prefixField.oninput = () => {
+prefixField.element.oninput = () => {
   clearTimeout(typing);
   typing = setTimeout(() => replacePrefix(prefixField.value), typingMs);
 };
@@ -185,13 +220,13 @@ byId("access", HTMLButtonElement).onclick = () => {
 };
 login.onsubmit = (event) => {
   event.preventDefault();
-  setToken(tokenField.value.trim());
+  setToken(tokenField.value);
   tokenField.value = "";
   showLogin(false);
-  browse(prefix, list.page);
+  browse(prefix, pageNumber(), search);
 };
 addEventListener("hashchange", navigate);
 document.addEventListener("visibilitychange", follow);
 setInterval(drawChanges, drawIntervalMs);
-browse(linked().prefix, linked().page);
+browse(linked().prefix, linked().page, linked().search);
 navigate();

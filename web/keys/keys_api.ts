@@ -4,9 +4,16 @@
  *
  * @module
  */
+import { isInternal } from "../../kv/state/collections/internal_keys.ts";
+import { bearerToken, hasTokenForm, notAToken, trimToken } from "../../raft/common/encoding/token_text.ts";
 
-/** Number of keys in a page of the list. */
+/** Number of keys in a page of the list, and of records in a page of a table. */
 const pageKeys = 50;
+/** Maximum number of collections listed. */
+const listedCollections = 20;
+/** Maximum size of a collection's name, and how many names fit into a URL. */
+const maxNameBytes = 512;
+const namesInUrl = 10;
 /** Request timeout. It is longer than the API's own timeout, so that the user gets the API's more informative error. */
 const timeoutMs = 60_000;
 /** How long a healthy server may take to answer a read. */
@@ -31,6 +38,22 @@ export interface KeyPage {
   /** The prefixes under which there are more keys. Each ends with a slash. */
   readonly folders?: readonly string[];
   readonly cursor: string | null;
+}
+
+/** The first collections whose records can have a prefix. */
+export interface CollectionNames {
+  readonly names: readonly string[];
+  readonly hasMore: boolean;
+}
+
+/** One page of a collection's records. */
+export interface RecordPage {
+  /** A key that predates the collection may be binary, and then has no `value`. */
+  readonly entries: readonly (Change & { readonly value?: string })[];
+  readonly cursor: string | null;
+  /** The number of all records in the collection. */
+  readonly total: number;
+  readonly indexes: readonly { readonly name: string; readonly fields: readonly string[] }[];
 }
 
 /** The state of a key. */
@@ -97,6 +120,10 @@ async function errorOf(response: Response): Promise<ApiError> {
   const { code, outcome, detail = `the request failed with status ${status}` } = await response.json()
     .catch(() => ({}));
   let reason: string = detail.replace(attemptPattern, "");
+  if (code === "valueTooLarge") reason = reason.replace(/^it /, "the value ");
+  // Without the attempt, the pronoun would refer to nothing.
+  if (/^its? /.test(reason)) reason = detail.replace(/^C/, "c");
+  if (code === "noCollection") reason = "there is no such collection";
   if (status === 401 && tokenOf() === "") reason = "this store needs an access token; enter one above";
   if (code === "reserved") reason = "the store maintains this key for a collection; change the records instead";
   if (code === "timeout" || code === "unknown") reason = await whyUnavailable() ?? "the cluster did not answer in time";
@@ -107,9 +134,16 @@ function tokenOf(): string {
   return sessionStorage.getItem(tokenItem) ?? "";
 }
 
-/** Sets the access token that later requests send. With "", they send no token. */
-export function setToken(token: string): void {
-  sessionStorage.setItem(tokenItem, token);
+/** Sets the access token that later requests send. With "", they send no token. It may be copied from a header. */
+export function setToken(text: string): void {
+  sessionStorage.setItem(tokenItem, bearerToken(text.trim()) || trimToken(text));
+}
+
+/** Says which token is in use, by its name. The rest of it is secret. */
+export function tokenLabel(): string {
+  const token = tokenOf();
+  if (token === "") return "No token";
+  return hasTokenForm(token) ? `Token: ${token.split(".")[0]}` : "Invalid token";
 }
 
 interface Init extends RequestInit {
@@ -118,9 +152,14 @@ interface Init extends RequestInit {
 }
 
 /** Sends a request. Throws on an error response, unless its status is `expected`. */
-async function send(path: string, query: Record<string, string>, init: Init, ...expected: number[]): Promise<Response> {
+async function send(
+  path: string,
+  query: Record<string, string> | string[][],
+  init: Init,
+  ...expected: number[]
+): Promise<Response> {
   const token = tokenOf();
-  if (/[^ -~]/.test(token)) throw new ApiError(401, "the token has invalid characters; enter it again");
+  if (token !== "" && !hasTokenForm(token)) throw new ApiError(401, notAToken);
   const headers = { ...init.headers, ...(token !== "" && { authorization: `Bearer ${token}` }) };
   const signal = path === "watch" ? init.signal : AbortSignal.any([init.signal, AbortSignal.timeout(timeoutMs)]);
   const response = await fetch(`${base}v1/${path}?${new URLSearchParams(query)}`, { ...init, headers, signal })
@@ -137,6 +176,42 @@ function versionOf(response: Response): number {
 export async function listKeys(prefix: string, cursor: string | null, signal: AbortSignal): Promise<KeyPage> {
   const query = { prefix, limit: String(pageKeys), values: "false", separator: "/" };
   return await (await send("keys", cursor === null ? query : { ...query, cursor }, { signal })).json();
+}
+
+/** Returns those of the names that collections have, or null if the token may not find out. */
+export async function collectionsAmong(names: readonly string[], signal: AbortSignal): Promise<string[] | null> {
+  const possible = [...new Set(names)].filter((name) => /^[^@]+$/.test(name) && new Blob([name]).size <= maxNameBytes);
+  const found: string[] = [];
+  while (possible.length > 0) {
+    const batch = possible.splice(0, namesInUrl);
+    const response = await send("values", batch.map((name) => ["keys", `${name}@meta/catalog`]), { signal }, 403);
+    if (!response.ok) return null;
+    const { entries } = await response.json();
+    found.push(...batch.filter((_, at) => isInternal(entries[at].key, entries[at].value ?? "")));
+  }
+  return found;
+}
+
+/** Returns those of the folders that hold a collection's indexes or its catalog. Others only look like them. */
+export async function internalFolders(folders: readonly string[], signal: AbortSignal): Promise<string[]> {
+  const ownerOf = (folder: string): string => /^([^@]+)@(?:i|meta)\/$/.exec(folder)?.[1] ?? "";
+  const names = await collectionsAmong(folders.map(ownerOf), signal) ?? [];
+  return folders.filter((folder) => names.includes(ownerOf(folder)));
+}
+
+/** A cluster that is too old for collections has none. */
+export async function listCollections(prefix: string, signal: AbortSignal): Promise<CollectionNames> {
+  const response = await send("collections", { prefix, limit: String(listedCollections) }, { signal }, 400, 501);
+  return response.ok ? await response.json() : { names: [], hasMore: false };
+}
+
+/** Returns a page of the records that the parameters in `query` select. */
+export async function listRecords(
+  name: string,
+  query: Record<string, string>,
+  signal: AbortSignal,
+): Promise<RecordPage> {
+  return await (await send("records/", { key: name, limit: String(pageKeys), ...query }, { signal })).json();
 }
 
 /**

@@ -6,9 +6,12 @@
  * @module
  */
 import { byId, setText } from "../common/elements.ts";
-import { ApiError, missing, readKey, reasonOf, type Stored, writeKey } from "./keys_api.ts";
+import { membersOf } from "./json_format.ts";
+import { ApiError, collectionsAmong, missing, readKey, reasonOf, type Stored, writeKey } from "./keys_api.ts";
 import { showMessage, visibleName } from "./keys_view.ts";
+import { NameField } from "./name_field.ts";
 import { ValueField } from "./value_field.ts";
+import { isInternal } from "../../kv/state/collections/internal_keys.ts";
 
 /** What the editor reports. */
 export interface EditorEvents {
@@ -32,10 +35,32 @@ function isOfJob(key: string, { value }: Stored): boolean {
     /^(?:\{"at":"(?:ready|later)\/\d{16}"|\d{6},\d)/.test(value);
 }
 
+/** Returns why a key can be neither saved nor deleted here, or "". */
+function whyProtected(key: string, stored: Stored): string {
+  if (isOfJob(key, stored)) return "part of a queue's job; remove or retry the job with balsa queue";
+  const isMaintained = /^[^@]+@(?:i|meta)\//.test(key) && isInternal(key, stored.value);
+  return isMaintained ? "maintained by the store for a collection; change the records instead" : "";
+}
+
+/** Throws if an edit gives a record an `id` that no program would see, because the key decides it. */
+async function checkId(key: string, value: string, base: Stored, signal: AbortSignal): Promise<void> {
+  const idOf = (text: unknown): string | undefined => typeof text === "string" ? membersOf(text)?.get("id") : undefined;
+  const start = key.lastIndexOf("/") + 1;
+  const [given, id] = [idOf(value), key.slice(start)];
+  if (start === 0 || given === undefined || given === idOf(base.value) || JSON.parse(given) === id) return;
+  const names = await collectionsAmong([key.slice(0, start - 1)], signal)
+    .catch((error) => Promise.reject(new ApiError(0, reasonOf(error))));
+  const question = `If this key is a record of a collection, its id remains ${JSON.stringify(id)}. Save it anyway?`;
+  if (names === null ? confirm(question) : names.length === 0) return;
+  const advice = "for another id, save the record under a new key";
+  throw new ApiError(0, `the key decides a record's id, so it must be ${JSON.stringify(id)}; ${advice}`);
+}
+
 /** Returns why a value is read-only, or "" if it is editable. */
 function whyReadOnly(key: string, stored: Stored): string {
   const { value } = stored;
-  if (isOfJob(key, stored)) return "part of a queue's job; remove or retry the job with balsa queue";
+  const protection = whyProtected(key, stored);
+  if (protection !== "") return protection;
   if (typeof value !== "string") return "binary, shown in hexadecimal and read-only";
   return value.includes("\r") ? "read-only, because a browser would drop its carriage returns" : "";
 }
@@ -53,7 +78,7 @@ function detailsOf(key: string, stored: Stored): string {
 export class Editor {
   readonly #events: EditorEvents;
   readonly #form = byId("editor", HTMLFormElement);
-  readonly #name = byId("name", HTMLInputElement);
+  readonly #name = new NameField("name");
   readonly #field = new ValueField();
   readonly #value = this.#field.element;
   readonly #result = byId("result", HTMLParagraphElement);
@@ -92,6 +117,7 @@ export class Editor {
     this.#value.oninput = () => {
       if (this.#result.matches(".good")) showMessage(this.#result, "");
     };
+    byId("format", HTMLElement).addEventListener("change", () => this.#setConflict(this.#theirs));
     byId("overwrite", HTMLButtonElement).onclick = () => this.#save(this.#theirs?.version ?? 0);
     byId("discard", HTMLButtonElement).onclick = ({ target }) => {
       this.#show(this.#key ?? this.#name.value, this.#theirs ?? missing);
@@ -124,7 +150,7 @@ export class Editor {
   create(prefix: string): void {
     if (!this.#reset(true)) return;
     this.#name.value = prefix;
-    this.#name.focus();
+    this.#name.element.focus();
   }
 
   /** Notes that a key may have changed. */
@@ -191,7 +217,8 @@ export class Editor {
     this.#key = key;
     this.#base = stored ?? missing;
     this.#isRead = stored !== null;
-    this.#name.hidden = key !== null;
+    this.#name.element.hidden = key !== null;
+    if (key !== null) this.#name.value = "";
     byId("key", HTMLElement).hidden = key === null;
     byId("key", HTMLElement).replaceChildren(...visibleName(key ?? ""));
     setText(byId("details", HTMLElement), key === null || stored === null ? "" : detailsOf(key, stored));
@@ -199,7 +226,7 @@ export class Editor {
     const isReadOnly = key !== null && (stored === null || whyReadOnly(key, stored) !== "");
     this.#value.readOnly = isReadOnly;
     byId("save", HTMLElement).hidden = isReadOnly;
-    byId("delete", HTMLElement).hidden = this.#base.version === 0 || isOfJob(key ?? "", this.#base);
+    byId("delete", HTMLElement).hidden = this.#base.version === 0 || whyProtected(key ?? "", this.#base) !== "";
     this.#setConflict(null);
     showMessage(this.#result, "");
     this.#events.onShow(key);
@@ -210,18 +237,21 @@ export class Editor {
     byId("conflict", HTMLElement).hidden = theirs === null;
     setText(byId("overwrite", HTMLElement), theirs?.version === 0 ? "Create it again" : "Overwrite");
     byId("theirs", HTMLElement).hidden = theirs?.version === 0;
-    setText(byId("theirs", HTMLElement), textOf(theirs ?? missing));
+    setText(byId("theirs", HTMLElement), this.#field.laidOut(textOf(theirs ?? missing)));
     // Lock the name field during a conflict. Otherwise the user could change the name, and "Overwrite" would write to a
     // different key.
-    this.#name.readOnly = theirs !== null;
+    this.#name.element.readOnly = theirs !== null;
   }
 
   #save(version: number): void {
     const key = this.#key ?? this.#name.value;
     const value = this.#field.value;
     if (key === "") return showMessage(this.#result, "Enter a key.", "bad");
-    if (value === null) return showMessage(this.#result, "Not saved: this is not valid JSON.", "bad");
-    if (this.#field.breaksJson && !confirm("The stored value is JSON, and your edit is not. Save it anyway?")) return;
+    if (value === null) {
+      return showMessage(this.#result, `Not saved: this is not valid JSON${this.#field.pointAtFault()}.`, "bad");
+    }
+    const question = (): string => `The stored value is JSON, and your edit is not${this.#field.pointAtFault()}.`;
+    if (this.#field.breaksJson && !confirm(`${question()} Save it anyway?`)) return;
     this.#write(key, value, version);
   }
 
@@ -238,6 +268,7 @@ export class Editor {
     const [done, notDone] = value === null ? ["Deleted", "Not deleted"] : ["Saved", "Not saved"];
     void this.#run(true, async (signal) => {
       try {
+        if (value !== null) await checkId(key, value, this.#base, signal);
         const written = await writeKey(key, value, version, signal);
         if (written === null) return this.#showConflict(key, notDone, await readKey(key, signal).catch(() => null));
         const own = { version: written, value: value ?? "" };
@@ -252,7 +283,8 @@ export class Editor {
       } catch (error) {
         const isUnknown = !(error instanceof ApiError) || error.isUnknown;
         const unknown = `Not confirmed: ${reasonOf(error)}. The write may have happened; repeating it is safe.`;
-        showMessage(this.#result, isUnknown ? unknown : `${notDone}: ${reasonOf(error)}.`, "bad");
+        const place = error instanceof ApiError && error.status === 422 ? this.#field.pointAtFault() : "";
+        showMessage(this.#result, isUnknown ? unknown : `${notDone}: ${reasonOf(error)}${place}.`, "bad");
       }
     });
   }
@@ -267,8 +299,8 @@ export class Editor {
         : "the key was deleted.";
     }
     const hasOwnValue = this.#field.isEdited || this.#key === null;
-    // A job's key must not be overwritten, and neither must a value that the user cannot see.
-    const isChoice = hasOwnValue && theirs !== null && !isOfJob(key, theirs);
+    // A protected key must not be overwritten, and neither must a value that the user cannot see.
+    const isChoice = hasOwnValue && theirs !== null && whyProtected(key, theirs) === "";
     if (!hasOwnValue) this.#show(key, theirs);
     this.#setConflict(isChoice ? theirs : null);
     if (isChoice && theirs.version > 0) reason += ` Version ${theirs.version} is:`;

@@ -1,13 +1,22 @@
 /// <reference lib="dom" />
 /**
  * The key browser's list. However large the store is, the list holds only one page of keys and folders, without
- * values. A folder stands for all keys that continue with the same text up to a slash.
+ * values. A folder stands for all keys that continue with the same text up to a slash. The folders in which the
+ * store keeps a collection's indexes are left out; the collection is listed instead.
  *
  * @module
  */
 import { byId, html, setAttributes, setText } from "../common/elements.ts";
-import { ApiError, type KeyPage, listKeys, reasonOf } from "./keys_api.ts";
-import { keyLabel, linkTo, showMessage, visibleName } from "./keys_view.ts";
+import {
+  type ApiError,
+  type CollectionNames,
+  internalFolders,
+  type KeyPage,
+  listCollections,
+  listKeys,
+} from "./keys_api.ts";
+import { allRecords, keyLabel, linkTo, setChildren, showMessage, visibleName } from "./keys_view.ts";
+import { Loader } from "./loader.ts";
 
 const noKeys: KeyPage = { entries: [], folders: [], cursor: null };
 
@@ -20,10 +29,9 @@ export interface ListEvents {
 }
 
 /** One page of the keys with a prefix. */
-export class KeyList {
+export class KeyList extends Loader {
   readonly #events: ListEvents;
   readonly #list = byId("keys", HTMLOListElement);
-  readonly #notice = byId("notice", HTMLParagraphElement);
   readonly #previous = byId("previous", HTMLButtonElement);
   readonly #next = byId("next", HTMLButtonElement);
   #prefix = "";
@@ -34,11 +42,11 @@ export class KeyList {
   #page = noKeys;
   #rows = new Map<string, HTMLAnchorElement>();
   #selected: string | null = null;
-  /** The request in flight. */
-  #loading: AbortController | null = null;
-  #isStale = false;
+  /** The collections that are shown, as JSON. */
+  #collections = "";
 
   constructor(events: ListEvents) {
+    super(byId("notice", HTMLParagraphElement), "list the keys", events.onDenied);
     this.#events = events;
     this.#previous.onclick = () => events.onTurn(this.#number - 1);
     this.#next.onclick = () => events.onTurn(this.#number + 1);
@@ -52,12 +60,6 @@ export class KeyList {
   /** Shows a page of a prefix. */
   browse(prefix: string, page: number): void {
     this.#prefix = prefix;
-    let path = "";
-    const folders = (prefix.match(/[^/]*\//g) ?? []).map((name) => {
-      path += name;
-      return html("a", { href: linkTo(path) }, ...visibleName(name));
-    });
-    byId("path", HTMLElement).replaceChildren(html("a", { href: linkTo("") }, "All keys"), ...folders);
     this.#cursors = [];
     this.#page = noKeys;
     this.turnTo(page);
@@ -72,7 +74,7 @@ export class KeyList {
     this.#rows = new Map();
     this.#previous.disabled = true;
     this.#next.disabled = true;
-    void this.#load();
+    this.reload();
   }
 
   /** Highlights a key, or none. */
@@ -84,76 +86,75 @@ export class KeyList {
     for (const [own, row] of this.#rows) setAttributes(row, { "aria-current": own === key && "true" });
   }
 
-  /** Notes that a key has changed. A key that sorts after the end of the current page does not make the page stale. */
+  /** Notes that a key has changed. One that sorts after the end of the current page matters only if it is a catalog. */
   changed(key: string): void {
-    const last = [...this.#rows.keys()].at(-1) ?? "";
-    const isInPage = this.#page.cursor === null || key <= last || key.startsWith(last);
-    if (this.#loading !== null || isInPage) this.#isStale = true;
+    const { entries, folders = [], cursor } = this.#page;
+    const last = [entries.at(-1)?.key ?? "", folders.at(-1) ?? ""].sort()[1] ?? "";
+    const isInPage = cursor === null || key <= last || key.startsWith(last);
+    if (this.isLoading || isInPage || key.endsWith("@meta/catalog")) this.markStale();
   }
 
-  /** Reads the page again. If a request is in flight, a later call of `refreshIfStale` does the reading. */
-  refresh(): void {
-    this.#isStale = true;
-    this.refreshIfStale();
-  }
-
-  /** Reads the page again if it may have changed. */
-  refreshIfStale(): void {
-    if (this.#isStale && this.#loading === null) void this.#load();
-  }
-
-  async #load(): Promise<void> {
-    this.#loading?.abort();
-    this.#loading = new AbortController();
-    const { signal } = this.#loading;
-    this.#isStale = false;
-    try {
-      let page = await listKeys(this.#prefix, this.#cursors.at(-1) ?? null, signal);
-      while (!signal.aborted && page.cursor !== null && this.#cursors.length + 1 < this.#number) {
-        this.#cursors.push(page.cursor);
-        page = await listKeys(this.#prefix, page.cursor, signal);
-      }
-      if (signal.aborted) return;
-      this.#number = this.#cursors.length + 1;
-      this.#draw(page);
-      const none = this.#prefix === "" ? "The store has no keys yet." : "No key has this prefix.";
-      showMessage(this.#notice, this.#rows.size > 0 ? "" : this.#cursors.length > 0 ? "No more keys." : none);
-    } catch (error) {
-      if (signal.aborted) return;
-      const isPermanent = error instanceof ApiError && error.isPermanent;
-      // After a temporary failure, keep showing the keys of this page, because they are still useful.
-      if (isPermanent || this.#rows.size === 0) this.#draw(noKeys);
-      showMessage(this.#notice, `Cannot list the keys: ${reasonOf(error)}.`, "bad");
-      if (error instanceof ApiError && error.isDenied) this.#events.onDenied(error);
-      // Wait before allowing a retry. `#loading` is still set during the wait, so `refreshIfStale` starts no request.
-      if (!isPermanent) await new Promise((resolve) => setTimeout(resolve, 2_000));
-      if (signal.aborted) return;
-      this.#isStale = !isPermanent;
+  protected async load(signal: AbortSignal): Promise<void> {
+    let page = await listKeys(this.#prefix, this.#cursors.at(-1) ?? null, signal);
+    while (!signal.aborted && page.cursor !== null && this.#cursors.length + 1 < this.#number) {
+      this.#cursors.push(page.cursor);
+      page = await listKeys(this.#prefix, page.cursor, signal);
     }
-    this.#loading = null;
+    const [hidden, collections] = await Promise.all([
+      internalFolders(page.folders ?? [], signal),
+      listCollections(this.#prefix, signal),
+    ]);
+    if (signal.aborted) return;
+    this.#number = this.#cursors.length + 1;
+    this.#draw(page, hidden);
+    this.#drawCollections(collections);
+    showMessage(this.notice, this.#rows.size > 0 ? "" : this.#whyEmpty(hidden));
+  }
+
+  protected clear(isPermanent: boolean): void {
+    // After a temporary failure, keep showing the keys of this page, because they are still useful.
+    if (!isPermanent && this.#rows.size > 0) return;
+    this.#draw(noKeys);
+    this.#drawCollections({ names: [], hasMore: false });
+  }
+
+  #whyEmpty(hidden: readonly string[]): string {
+    if (hidden.length > 0) return "This page has only keys that the store maintains for collections.";
+    if (this.#cursors.length > 0) return "No more keys.";
+    return this.#prefix === "" ? "The store has no keys yet." : "No key has this prefix.";
+  }
+
+  #drawCollections({ names, hasMore }: CollectionNames): void {
+    const shown = JSON.stringify([names, hasMore]);
+    if (shown === this.#collections) return;
+    this.#collections = shown;
+    const links = names.map((name) =>
+      html("a", { href: linkTo(`${name}/`, null, 1, allRecords) }, ...visibleName(name))
+    );
+    const more = hasMore ? [html("small", {}, "and more; type a longer prefix")] : [];
+    const element = byId("collections", HTMLElement);
+    element.replaceChildren(html("small", {}, "Collections"), ...links, ...more);
+    element.hidden = names.length === 0;
   }
 
   /** Updates the rows in place, so that a refresh disturbs neither the focus nor a click in progress. */
-  #draw(page: KeyPage): void {
+  #draw(page: KeyPage, hidden: readonly string[] = []): void {
     const old = this.#rows;
     this.#page = page;
-    const all = [...page.entries, ...(page.folders ?? []).map((key) => ({ key, version: null }))];
+    const folders = page.folders?.filter((folder) => !hidden.includes(folder)) ?? [];
+    const all = [...page.entries, ...folders.map((key) => ({ key, version: null }))];
     this.#rows = new Map(
       all.sort((one, other) => one.key < other.key ? -1 : 1).map(({ key, version }) => {
         const row = old.get(key) ?? this.#createRow(key, version === null);
-        const label = html("small", {}, version === null ? "folder" : `version ${version}`);
-        if (row.lastChild?.textContent !== label.textContent) {
-          row.lastChild?.replaceWith(label);
+        const label = version === null ? "folder" : `version ${version}`;
+        if (row.lastElementChild !== null && row.lastElementChild.textContent !== label) {
+          setText(row.lastElementChild, label);
           if (old.size > 0) row.classList.add("changed");
         }
         return [key, row];
       }),
     );
-    const items = [...this.#rows.values()].flatMap((row) => row.parentElement ?? []);
-    for (const item of [...this.#list.children]) if (!items.some((kept) => kept === item)) item.remove();
-    for (const [at, item] of items.entries()) {
-      if (this.#list.children[at] !== item) this.#list.insertBefore(item, this.#list.children[at] ?? null);
-    }
+    setChildren(this.#list, [...this.#rows.values()].flatMap((row) => row.parentElement ?? []));
     this.select(this.#selected);
     this.#previous.disabled = this.#cursors.length === 0;
     this.#next.disabled = page.cursor === null;

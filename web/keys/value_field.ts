@@ -5,7 +5,9 @@
  * @module
  */
 import { byId } from "../common/elements.ts";
-import { compactJson, formatJson, isJsonDocument } from "./json_format.ts";
+import { compactJson, formatJson, isJsonDocument, jsonFaultOf } from "./json_format.ts";
+
+const formattedLine = (stored: string): string | null => /[\r\n]/.test(stored) ? null : formatJson(stored);
 
 /** The text area, with its switch for formatting. */
 export class ValueField {
@@ -43,9 +45,23 @@ export class ValueField {
   /** Shows a stored text. With `keepsEdit`, only bases the field's current text on it. */
   show(stored: string, keepsEdit = false): void {
     this.#stored = stored;
-    this.#formatted = /[\r\n]/.test(stored) ? null : formatJson(stored);
+    this.#formatted = formattedLine(stored);
     byId("formatting", HTMLElement).hidden = this.#formatted === null;
     if (!keepsEdit && this.element.value !== this.#unedited) this.element.value = this.#unedited;
+  }
+
+  /** Returns another stored text as the field would show it, so that the user can compare them. */
+  laidOut(stored: string): string {
+    return (this.#switch.checked ? formattedLine(stored) : null) ?? stored;
+  }
+
+  /** Moves the caret to where the text stops being JSON, and returns a clause that names the place; "" if it is JSON. */
+  pointAtFault(): string {
+    const fault = jsonFaultOf(this.element.value);
+    if (fault === null) return "";
+    this.element.focus();
+    this.element.setSelectionRange(fault.offset, fault.offset);
+    return `; see ${fault.place}`;
   }
 
   get #isFormatting(): boolean {
