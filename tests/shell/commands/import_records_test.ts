@@ -69,6 +69,7 @@ const refusals: readonly (readonly [text: string, problem: string, settled?: [Op
   ]],
   [`_id\nObjectId(${oid})`, '"_id" may be the id', [{ id: "_id", choices: { wrappers: "skip" } }, `{"id":"${oid}"}`]],
   ["By;Bob\nid,name\n1,Ada", "line 1: it may be a title or the header", [{ header: 2 }, ada]],
+  ["# id,name\n1,Ada", "give --header 1 or --header 2", [{ header: 1 }, ada]],
   ["name\nDoe, Jo\nRoe, Al", "give --header 1 or --header 2"],
   ["1,Ada\n2,Bob", 'line 1: "1,Ada" may be a header or data'],
   ["Ada,red", "may be a header or data", [{ header: 1 }, ""]],
@@ -148,7 +149,8 @@ slow.test("import: checks a file against the collection's indexes first, and kee
 slow.test("import: declares a missing collection, and generates ids in the order of the file", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
-  assertStringIncludes(await importText(clerk, "name,team\nBob,red\nAda,red", "--collection a"), "ids were generated");
+  const notes = await importText(clerk, "name,team\nBob,red\nAda,red", "--collection a");
+  assertStringIncludes(notes, 'Line 1 has named the fields: "name,team"\nTheir ids were generated');
   await importText(clerk, "id,name\n", "--collection b");
   assertEquals((await collection(clerk, "a").list()).records.map(({ name }) => name), ["Bob", "Ada"]);
   const { context, output } = fakeContext({ clerk });

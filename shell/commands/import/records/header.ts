@@ -29,12 +29,18 @@ export interface Header {
   readonly remarks: readonly string[];
 }
 
+/** Some programs write their header as a comment. */
+export function uncommented(text: string): string {
+  return text.replace(/^\s*#+ +(?=[^\s,;|])/, "");
+}
+
 /** Returns the header of the table that begins with `head`. `id` is what `--id` says. */
 export function findHeader(head: readonly string[], options: ReadOptions, id: string | null): Header {
   const { lines, separators } = tableHead(head, options);
   const namesId = (cells: readonly string[] = []): boolean =>
     cells.some((cell) => cell.trim() === id || isIdName(cell));
-  const hasId = (text: string): boolean => separators.some((separator) => namesId(sampleOf([text], separator).rows[0]));
+  const hasId = (text: string): boolean =>
+    separators.some((separator) => namesId(sampleOf([uncommented(text)], separator).rows[0]));
   const at = options.header === null
     ? searchHeader(withoutContinuations(lines), separators, hasId)
     : options.header - 1;
@@ -42,7 +48,7 @@ export function findHeader(head: readonly string[], options: ReadOptions, id: st
   const line = at + 1;
   if (isEmptyRow(text)) throw lineError(line, "it is empty; give --header with the line that names the fields");
 
-  const rows = lines.slice(at).with(0, text.replace(/^\s*#/, "_"));
+  const rows = lines.slice(at).with(0, uncommented(text));
   const { separator, rows: [names = []] } = bestSample(separators.map((it) => sampleOf(rows, it)), namesId, line);
   const isValue = (cell: string): boolean => isNumeric(cell.trim()) || /^\S+@\S+$|:\/\//.test(cell);
   // A misquoted header has no names here, and its reader says why.
@@ -57,6 +63,8 @@ export function findHeader(head: readonly string[], options: ReadOptions, id: st
   const below = belowHeader(lines, at, separator);
   const isPadded = hasPadding(text, lines.slice(below), below + 1, separator, options);
   const remarks = skippedRemarks(lines, at);
+  // Without an id among them, nothing proves that these are names.
+  if (options.header === null && !namesId(names)) remarks.push(`Line ${line} has named the fields: ${quote(text)}`);
   if (isPadded) remarks.push("The spaces around cells were removed; to import them, give --keep spaces");
   return { line, ruleLine: below > line ? below : 0, separator, isPadded, remarks };
 }
@@ -75,7 +83,10 @@ function searchHeader(
   // Without a gap, a title may also be the header of a single column.
   const isTitleClear = at === first || isEmptyRow(lines[at - 1] ?? "");
   if (withId === -1 && isTitleClear) return at;
-  const [upper, lower] = withId === -1 ? [first + 1, at + 1] : [first + 1, withId + 1];
+  const [upper, lower] = [first, withId === -1 ? at : withId].map((at) => at + 1).sort((a, b) => a - b) as [
+    number,
+    number,
+  ];
   throw lineError(
     upper,
     `it may be a title or the header, since line ${lower} looks like one; give --header ${upper} or --header ${lower}`,

@@ -11,7 +11,7 @@ import { keeps, type ReadOptions } from "../dialect.ts";
 import { type ImportReader, isComment, lineError } from "../entries.ts";
 import { isFilled, RowSplitter } from "../rows.ts";
 import { amountOf, isCaption } from "../totals.ts";
-import { findHeader, type Header } from "./header.ts";
+import { findHeader, type Header, uncommented } from "./header.ts";
 import {
   becomesId,
   type CellType,
@@ -96,7 +96,9 @@ export class RecordTableReader implements ImportReader {
         if (!mayBeRow || !keeps(this.#options, "comments", line, "it may be a comment or data")) return;
       }
     }
-    const cells = this.#rows.read(text, line)?.map((cell) => cell.startsWith("'") ? this.#unescaped(cell) : cell);
+    const cells = this.#rows.read(line === header.line ? uncommented(text) : text, line)?.map((cell) =>
+      cell.startsWith("'") ? this.#unescaped(cell) : cell
+    );
     if (cells === undefined) return;
     if (this.#columns.length === 0) return this.#readHeader(cells, this.#line);
     // White space within quotes is data.
