@@ -10,8 +10,8 @@ import { showProgress } from "../../common/progress.ts";
 import type { ReadOptions } from "./dialect.ts";
 import { Input } from "./input.ts";
 import { Reading } from "./reading.ts";
-import { importRecords } from "./records/load.ts";
-import type { RecordOptions } from "./records/record.ts";
+import { importRecords } from "./record_load.ts";
+import type { RecordOptions } from "./record.ts";
 import { Repeats } from "./repeats.ts";
 import { Writes } from "./writes.ts";
 

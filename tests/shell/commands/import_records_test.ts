@@ -3,8 +3,8 @@ import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/
 import { collection } from "../../../kv/collections/mod.ts";
 import { type Clerk, KvServer } from "../../../mod.ts";
 import type { ReadOptions } from "../../../shell/commands/import/dialect.ts";
-import { RecordReading } from "../../../shell/commands/import/records/reading.ts";
-import { jsonOfRecord, type RecordOptions } from "../../../shell/commands/import/records/record.ts";
+import { RecordReading } from "../../../shell/commands/import/record_reading.ts";
+import { jsonOfRecord, type RecordOptions } from "../../../shell/commands/import/record.ts";
 import { Repeats } from "../../../shell/commands/import/repeats.ts";
 import { CommandFailed } from "../../../shell/common/failure.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";

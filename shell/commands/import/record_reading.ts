@@ -4,16 +4,16 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import { type Definition, maxValueBytes } from "../../../../kv/internal.ts";
-import { entriesOf, type Indexer, nameProblem } from "../../../../kv/internal_collections.ts";
-import { quote } from "../../../../raft/internal.ts";
-import type { ReadOptions } from "../dialect.ts";
-import { type ImportReader, lineError } from "../entries.ts";
-import { Pass, startsJson } from "../reading.ts";
-import type { Repeats } from "../repeats.ts";
-import { RecordJsonReader } from "./json.ts";
+import { type Definition, maxValueBytes } from "../../../kv/internal.ts";
+import { entriesOf, type Indexer, nameProblem } from "../../../kv/internal_collections.ts";
+import { quote } from "../../../raft/internal.ts";
+import type { ReadOptions } from "./dialect.ts";
+import { type ImportReader, lineError } from "./entries.ts";
+import { Pass, startsJson } from "./reading.ts";
+import type { Repeats } from "./repeats.ts";
+import { RecordJsonReader } from "./record_json.ts";
 import { type ImportedRecord, jsonOfRecord, type OnRecord, type RecordOptions } from "./record.ts";
-import { RecordTableReader } from "./table.ts";
+import { RecordTableReader } from "./record_table.ts";
 
 /** What a pass checks besides the form of the file. */
 export interface RecordChecks {

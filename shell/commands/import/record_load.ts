@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ClerkError, indexesSuffix } from "../../../../kv/internal.ts";
+import { ClerkError, indexesSuffix } from "../../../kv/internal.ts";
 import {
   Call,
   checkName,
@@ -16,15 +16,15 @@ import {
   loadState,
   newId,
   typed,
-} from "../../../../kv/internal_collections.ts";
-import { CommandFailed, describeFailure, exitUnknown } from "../../../common/failure.ts";
-import { showProgress } from "../../../common/progress.ts";
-import { call, Interrupted, type ShellContext } from "../../../common/session.ts";
-import type { ReadOptions } from "../dialect.ts";
-import { lineError } from "../entries.ts";
-import type { Input } from "../input.ts";
-import { Repeats } from "../repeats.ts";
-import { type RecordChecks, RecordReading } from "./reading.ts";
+} from "../../../kv/internal_collections.ts";
+import { CommandFailed, describeFailure, exitUnknown } from "../../common/failure.ts";
+import { showProgress } from "../../common/progress.ts";
+import { call, Interrupted, type ShellContext } from "../../common/session.ts";
+import type { ReadOptions } from "./dialect.ts";
+import { lineError } from "./entries.ts";
+import type { Input } from "./input.ts";
+import { Repeats } from "./repeats.ts";
+import { type RecordChecks, RecordReading } from "./record_reading.ts";
 import { type ImportedRecord, jsonOfRecord, type RecordOptions } from "./record.ts";
 
 /** The table grows to 64 MiB, and holds the ids and two unique values of a million records. */

@@ -3,15 +3,15 @@
  *
  * @module
  */
-import { parseJson } from "../../../../kv/internal.ts";
-import { quote } from "../../../../raft/internal.ts";
-import { didYouMean } from "../../../common/failure.ts";
-import { counted } from "../../../common/render.ts";
-import { keeps, type ReadOptions } from "../dialect.ts";
-import { type ImportReader, isComment, lineError } from "../entries.ts";
-import { isFilled, RowSplitter } from "../rows.ts";
-import { amountOf, isCaption } from "../totals.ts";
-import { findHeader, type Header, uncommented } from "./header.ts";
+import { parseJson } from "../../../kv/internal.ts";
+import { quote } from "../../../raft/internal.ts";
+import { didYouMean } from "../../common/failure.ts";
+import { counted } from "../../common/render.ts";
+import { keeps, type ReadOptions } from "./dialect.ts";
+import { type ImportReader, isComment, lineError } from "./entries.ts";
+import { isFilled, RowSplitter } from "./rows.ts";
+import { amountOf, isCaption } from "./totals.ts";
+import { findHeader, type Header, uncommented } from "./record_header.ts";
 import {
   becomesId,
   type CellType,

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { quote } from "../../../../raft/internal.ts";
-import { didYouMean } from "../../../common/failure.ts";
-import { lineError } from "../entries.ts";
-import { isIdName } from "../headers.ts";
+import { quote } from "../../../raft/internal.ts";
+import { didYouMean } from "../../common/failure.ts";
+import { lineError } from "./entries.ts";
+import { isIdName } from "./headers.ts";
 
 /** The flags that give columns a type. */
 export type CellType = "numbers" | "booleans" | "json-columns";

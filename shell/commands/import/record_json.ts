@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { parseWithDigits } from "../../../../kv/internal.ts";
-import { isObject } from "../../../../kv/internal_collections.ts";
-import { quote } from "../../../../raft/internal.ts";
-import { keeps, type ReadOptions } from "../dialect.ts";
-import { type ImportReader, lineError } from "../entries.ts";
-import { JsonValues, type RawValue } from "../json_values.ts";
+import { parseWithDigits } from "../../../kv/internal.ts";
+import { isObject } from "../../../kv/internal_collections.ts";
+import { quote } from "../../../raft/internal.ts";
+import { keeps, type ReadOptions } from "./dialect.ts";
+import { type ImportReader, lineError } from "./entries.ts";
+import { JsonValues, type RawValue } from "./json_values.ts";
 import { becomesId, checkOwnId, idFieldOf, jsonNumber, type OnRecord, type RecordOptions } from "./record.ts";
 
 type Members = Record<string, unknown>;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { quote } from "../../../../raft/internal.ts";
+import { quote } from "../../../raft/internal.ts";
 import {
   belowHeader,
   hasPadding,
@@ -14,10 +14,10 @@ import {
   skippedRemarks,
   tableHead,
   withoutContinuations,
-} from "../dialect.ts";
-import { isComment, lineError } from "../entries.ts";
-import { isIdName, isNumeric } from "../headers.ts";
-import { type Sample, sampleOf } from "../rows.ts";
+} from "./dialect.ts";
+import { isComment, lineError } from "./entries.ts";
+import { isIdName, isNumeric } from "./headers.ts";
+import { type Sample, sampleOf } from "./rows.ts";
 
 /** Where a table's header is, and how its rows are written. */
 export interface Header {
