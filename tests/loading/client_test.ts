@@ -46,10 +46,10 @@ slow.test("loading: the client loads no server, and a bounded number of modules"
   assert(paths.length <= maxModules, `The client loads ${paths.length} modules; the maximum is ${maxModules}`);
 });
 
-slow.test("loading: no other entry point loads the collections, not even on demand", () => {
+slow.test("loading: no other entry point but the shell loads the collections, not even on demand", () => {
   const loaders = Object.entries(manifest.exports).filter(([, entry]) => {
     const paths = modulesLoadedBy(entry.slice("./".length), (text) => importsOf(text).imported);
     return paths.some((path) => path.startsWith("kv/collections/"));
   });
-  assertEquals(loaders.map(([name]) => name), ["./collections"]);
+  assertEquals(loaders.map(([name]) => name), ["./collections", "./shell"]);
 });

@@ -41,6 +41,8 @@ function programFor(host: string, extension: string): string {
 
     const users = collection(clerk, "users", { schema: typed<{ age: number }>(), unique: { age: ["age"] } });
     await users.insert({ id: "ada", age: 36 });
+    const { total } = await (await api.fetch(new Request("http://localhost/v1/records/users"))).json();
+    if (total !== 1) throw new Error("The API cannot read the collection");
     const refusal = await Promise.try(() => collection({} as Clerk, "users")).catch((error) => error);
     console.log((await users.getBy("age", 36))?.id, refusal instanceof ClerkError);
 
@@ -98,6 +100,12 @@ Deno.test("the modules of a release work from a URL", async (test) => {
   });
 
   await test.step("no module has an import that a bundler warns of", () => assertNoComputedImport(release));
+
+  await test.step("each file has a name that is published", async () => {
+    const entryPoints = await readEntryPoints();
+    const names = [...Deno.readDirSync(release)].map(({ name }) => name).filter((name) => name.endsWith(".js"));
+    assertEquals(names.filter((name) => !name.startsWith("chunk-") && !(name.replace(/\..*/, "") in entryPoints)), []);
+  });
 
   await test.step("mod.js is one file", async () => {
     const program = `import { KvServer } from "${host}/mod.js"; console.log(typeof KvServer.start);`;
