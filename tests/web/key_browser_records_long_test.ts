@@ -195,7 +195,8 @@ test("it works mounted under a path", async (world) => {
 test("it works over TLS, with a token for a prefix", async (world) => {
   const { cleanup } = world;
   const tls = (await TestCertificates.make()).of("node");
-  const options = { id: "n1", listen: "127.0.0.1:0", tls, dataDir: await directoryIn(world) };
+  const listen = freeAddress();
+  const options = { id: "n1", peers: { n1: listen }, listen, tls, dataDir: await directoryIn(world) };
   const node = cleanup.use(await startWithApi({ listen: "127.0.0.1:0" }, options, KvServer.start));
   const clerk = cleanup.use(new Clerk([node.address], { tls }));
   for (const name of ["shop/users", "other/users"]) await addUsers(clerk, name);
