@@ -40,11 +40,12 @@ const padding = { keys: 8, value: "p".repeat(200_000) };
 export async function runQuotaCycle(options: QuotaCycleOptions): Promise<void> {
   const { kind, heapMebibytes, maxRaftState, isSharded = false, timeoutMs, onPhase = () => {} } = options;
   const controllers = freePorts(1).map((port) => `127.0.0.1:${port}`);
-  const initialHeap = `initial-heap-size=${Math.min(192, heapMebibytes)}`;
+  // Of two flags with one name, V8 takes the last.
+  const heapFlags = `--initial-heap-size=${Math.min(192, heapMebibytes)},--max-old-space-size=${heapMebibytes}`;
   await using nodes = ProcessCluster.start({
     commandLine: (settings) =>
       nodeCommandLine({ ...settings, maxRaftState, ...(isSharded ? { shards: { group: 1, controllers } } : {}) })
-        .map((flag) => flag.replace(/initial-heap-size=\d+/, `${initialHeap},--max-old-space-size=${heapMebibytes}`)),
+        .map((flag) => flag.startsWith("--v8-flags=") ? `${flag},${heapFlags}` : flag),
   });
   await using _controller = isSharded ? await startController(controllers, nodes, timeoutMs) : null;
   await using clerk = isSharded
