@@ -1,6 +1,6 @@
 /**
- * Bookmarks in a collection, with indexes, a bulk load, paging, a transaction, a job and a migration.
- * `docs/modelling.md` explains each part. It runs as one process, in memory:
+ * Bookmarks in a collection, with indexes, a bulk load, tenants, a transaction, a job and a migration.
+ * `docs/modelling.md` and the pages that continue it explain each part. It runs as one process, in memory:
  *
  *     deno run -A examples/bookmarks.ts
  */
@@ -39,20 +39,17 @@ function* rows() {
 }
 console.log(await bookmarks.insertMany(rows())); // 2000
 
-const newest = { index: "byTime", equals: ["ada", null], reverse: true, limit: 2 } as const;
-const first = await bookmarks.list(newest);
-console.log(first.records.map(({ url }) => url)); // [ "c.example", "b.example" ]
-const second = await bookmarks.list({ ...newest, cursor: first.cursor });
-console.log(second.records.length, second.cursor); // 1 null
-
-console.log(await bookmarks.count({ index: "byTag", equals: ["ada", "raft"], consistency: "stale" })); // 1
-for await (const { url } of bookmarks.scan({ index: "byTime", equals: ["ada", null], from: 2, to: 3 })) {
-  console.log(url); // b.example
+function bookmarksOf(owner: string) {
+  return {
+    newest: () => bookmarks.list({ index: "byTime", equals: [owner, null], reverse: true, limit: 2 }),
+    async get(id: string) {
+      const record = await bookmarks.get(id);
+      return record?.owner === owner ? record : null;
+    },
+  };
 }
-
-const typedSoFar = "199";
-const matches = { index: "url", equals: ["eve"], from: typedSoFar, to: `${typedSoFar}\uffff` } as const;
-console.log(await bookmarks.count(matches)); // 11
+console.log((await bookmarksOf("ada").newest()).records.map(({ url }) => url)); // [ "c.example", "b.example" ]
+console.log(await bookmarksOf("eve").get(id)); // null
 
 const { records } = await bookmarks.list({ limit: 3 });
 const theirOwners = await owners.getMany(records.map(({ owner }) => owner));
@@ -101,9 +98,3 @@ await renamed.migrate("name-to-title", withTitle, {
   },
 });
 console.log(await renamed.get("ada")); // { id: "ada", title: "Ada", checked: 1 }
-
-await using watch = clerk.watchJson<{ url: string }>({ prefix: "app/bookmarks/" });
-await watch.started;
-await save("f.example", 6);
-const { value: event } = await watch.next();
-if (event?.kind === "put") console.log(event.value.url); // f.example

@@ -16,6 +16,8 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     "modelling",
     "queries",
     "live",
+    "transactions",
+    "schema_changes",
     "store",
     "queues",
     "locks",

@@ -20,6 +20,12 @@ export function blockOf(page: string, file: string): string {
   return link === undefined ? /^```\w.*\n([^]*?)^```/m.exec(rest)![1]! : Deno.readTextFileSync(new URL(link, docs));
 }
 
+/** Returns the pages whose blocks are `examples/bookmarks.ts`: `modelling.md`, and those that its introduction links to. */
+export function bookmarksPages(): string[] {
+  const [introduction = ""] = Deno.readTextFileSync(new URL("modelling.md", docs)).split(/^## /m);
+  return ["modelling.md", ...introduction.match(/(?<=\]\()\w+\.md(?=\))/g) ?? []].map((name) => `docs/${name}`);
+}
+
 /** A fenced code block of a guide. */
 export interface Block {
   readonly language: string;

@@ -4,13 +4,14 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { slow } from "../support/slow.ts";
+import { bookmarksPages } from "./guide_blocks.ts";
 
 const root = new URL("../../", import.meta.url);
 const read = (path: string): string => Deno.readTextFileSync(new URL(path, root)).replaceAll("\r\n", "\n");
 const program = read("examples/bookmarks.ts");
 
-Deno.test("docs/modelling.md: its blocks are exactly the example", () => {
-  const blocks = [...read("docs/modelling.md").matchAll(/^```\w+\n([^]*?)^```/gm)].map(([, code]) => code);
+Deno.test("docs/modelling.md: its blocks, with those that continue it, are exactly the example", () => {
+  const blocks = [...bookmarksPages().map(read).join("").matchAll(/^```\w+\n([^]*?)^```/gm)].map(([, code]) => code);
   assertEquals(blocks.join("\n"), program.slice(program.indexOf("import ")));
 });
 

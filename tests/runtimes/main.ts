@@ -27,6 +27,7 @@ import { traceHashes } from "./seeds.ts";
 import { buildPackage } from "../../tools/npm.ts";
 import { forBrowser, forNode, oldest, root } from "../../tools/targets.ts";
 import { TestCertificates } from "../support/certificates.ts";
+import { bookmarksPages } from "../docs/guide_blocks.ts";
 
 /** A JavaScript runtime. */
 interface Runtime {
@@ -110,12 +111,14 @@ async function install(): Promise<void> {
  * Returns the example programs of a documentation page, except those that need Deno. `prints` is a program's expected
  * output, taken from the comments after its `console.log` calls.
  */
-async function programsOf(
+function programsOf(
   page: string,
-): Promise<{ readonly code: string; readonly language: string; readonly prints: string }[]> {
-  const text = await Deno.readTextFile(new URL(page, root));
-  // The blocks of this page are one program.
-  const joined = page === "docs/modelling.md" ? text.replace(/^```\n.*?^```ts\n/gms, "") : text;
+): { readonly code: string; readonly language: string; readonly prints: string }[] {
+  // The blocks of this page, and of those that continue it, are one program.
+  const isContinued = page === "docs/modelling.md";
+  const pages = isContinued ? bookmarksPages() : [page];
+  const text = pages.map((path) => Deno.readTextFileSync(new URL(path, root))).join("");
+  const joined = isContinued ? text.replace(/^```\n.*?^```ts\n/gms, "") : text;
   return [...joined.matchAll(/^```([jt]s)\n(.*?)^```/gms)]
     .map(([, language = "", code = ""]) => ({
       code,
@@ -133,7 +136,7 @@ function normalize(text: string): string {
 async function tryRuntime(runtime: Runtime): Promise<void> {
   const { name, program } = runtime;
   for (const page of ["docs/install.md", "README.md", "docs/queues.md", "docs/modelling.md"]) {
-    const programs = await programsOf(page);
+    const programs = programsOf(page);
     if (programs.length === 0) record(name, false, `${page} has no program that runs without Deno`);
     for (const { code, language, prints } of programs) {
       await Deno.writeTextFile(`${work}/example.${language}`, avoidingDefaultPort(code));
