@@ -107,7 +107,9 @@ testNeeding("zsh", "Linux")("the README works when pasted into zsh", async () =>
     servers.push(await openTerminal(setup));
     await paste(servers.at(-1), command, /listening|Serving/);
   };
-  for (const { language, introduction, file, text } of blocksOf(page)) {
+  for (const { language, isElsewhere, introduction, file, text } of blocksOf(page)) {
+    // These add Balsa to a project; `installation_long_test.ts` runs them.
+    if (isElsewhere && language !== "ts") continue;
     const [, server] = /run `([^`]*)` in another terminal/.exec(introduction) ?? [];
     if (server) await serve(server);
     if (language === "console") {
@@ -121,7 +123,7 @@ testNeeding("zsh", "Linux")("the README works when pasted into zsh", async () =>
     } else if (needsOwnTerminal(introduction)) {
       await serve(text);
     } else if (text.includes("task start")) {
-      const [, failover] = /type `(.*?)`/.exec(page);
+      const [, failover] = /type `(.*?)`/i.exec(page);
       assertStringIncludes(await run(terminal, text, ["put reader ada", failover]), "2 of 3 nodes are up");
     } else {
       await run(terminal, text.replace("task test", "$& tests/docs/tasks_test.ts"));

@@ -13,6 +13,7 @@ import { avoidingDefaultPort } from "../../support/default_port.ts";
 import { nodeFlags } from "../../../shell/process/node_settings.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { pathWithNpm12 } from "../../support/npm.ts";
+import { blocksOf } from "../../docs/guide_blocks.ts";
 import { commandFromClone, recipes, servedFrom } from "./install_recipes.ts";
 import { serveJsr } from "./jsr.ts";
 
@@ -20,6 +21,9 @@ const root = new URL("../../../", import.meta.url);
 const readme = await Deno.readTextFile(new URL("README.md", root));
 const example = avoidingDefaultPort(/```ts\n([\s\S]*?)```/.exec(readme)?.[1] ?? "");
 const exampleOutput = /^\[ "Ada", "Grace" \]$/m;
+const [addToDeno = "", addToNode = ""] = blocksOf(readme).filter(({ isElsewhere }) => isElsewhere).map(({ text }) =>
+  text
+);
 const wrongCall = (from: string): string =>
   `import { Clerk } from "${from}";\nawait new Clerk(["127.0.0.1:1"]).put("a", 5);`;
 
@@ -95,6 +99,28 @@ async function assertWorks(folder: Folder, from = "@balsa/balsa", program = "app
   await folder.write(`${directory}/wrong.ts`, wrongCall(from));
   const { code, text } = await folder.run(`cd ${directory} && deno check --allow-import wrong.ts`);
   assert(code !== 0 && text.includes("TS2345"), text);
+}
+
+/** Asserts that a live query of the package in `directory` follows three nodes through the loss of their leader. */
+async function assertLiveOnNode(folder: Folder, directory: string): Promise<void> {
+  const peers = Object.fromEntries(freePorts(3).map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]));
+  await folder.write(
+    `${directory}/live.mjs`,
+    `import { Clerk, KvServer } from "@balsa/balsa";
+    import { collection } from "@balsa/balsa/collections";
+    const peers = ${JSON.stringify(peers)};
+    const start = (id) => KvServer.start({ id, listen: peers[id], peers, dataDir: "data/live/" + id, onEvent() {} });
+    const servers = await Promise.all(Object.keys(peers).map(start));
+    const tasks = collection(new Clerk(Object.values(peers)), "tasks", { indexes: { byTitle: ["title"] } });
+    await tasks.insertMany([{ title: "b", isOpen: true }, { title: "c", isOpen: false }]);
+    for await (const { records } of tasks.live({ index: "byTitle", where: { isOpen: true } })) {
+      console.log(records.map(({ title }) => title).join());
+      if (records.length > 1) process.exit();
+      await servers.find((server) => server.status().role === "leader").close();
+      await tasks.insert({ title: "a", isOpen: true });
+    }`,
+  );
+  assertEquals(await folder.do(`cd ${directory} && node live.mjs`), "b\na,b\n");
 }
 
 /** Asserts that running `command` with the argument `start` opens a working shell on three nodes. */
@@ -209,6 +235,10 @@ Deno.test("installation: deno add and deno install --global work with the JSR pa
   }
 });
 
+Deno.test("installation: the README links a clone as the guide does", () => {
+  assertEquals(addToDeno.trimEnd(), recipes.links);
+});
+
 for (const name of ["importMap", "links"] as const) {
   Deno.test(`installation: a project imports a clone without warnings: ${name}`, async () => {
     await using folder = await Folder.create();
@@ -243,6 +273,7 @@ Deno.test("installation: npm 12 installs from the git repository", async () => {
   const recipe = recipes.npmGit.replace("https://example.com/balsa.git", repository);
   await folder.do(`set -e; cd app; PATH='${pathWithNpm12()}'; ${recipe}; test "$(npm config get allow-git)" = root`);
   await assertWorks(folder);
+  await assertLiveOnNode(folder, "app");
   await assertCommandWorks(folder, `cd app && ${ownCache} npx --no balsa`);
 });
 
@@ -349,7 +380,15 @@ Deno.test("installation: each artifact of a release can be installed and used", 
 Deno.test("installation: the package that a clone builds works on Node and Bun", async (test) => {
   await using folder = await Folder.create();
   await folder.clone();
-  await folder.do(`cd balsa && ${recipes.buildPackage}`);
+  assert(addToNode.includes(recipes.buildPackage.replace("deno", "")), "the README builds as the guide does");
+  await folder.write("app/package.json", "{}");
+  await folder.do(`set -e; cd app; ${addToNode}`);
+
+  await test.step("the README's example, and a live query on three nodes", async () => {
+    await folder.write("app/hello.mts", example);
+    assertMatch(await folder.do("cd app && node hello.mts"), /^\[ 'Ada', 'Grace' \]$/m);
+    await assertLiveOnNode(folder, "app");
+  });
 
   for (const [runtime, recipe] of [["node", recipes.npmTarball], ["bun", recipes.bunTarball]] as const) {
     await test.step(recipe, async () => {
