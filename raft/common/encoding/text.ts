@@ -29,6 +29,11 @@ export interface TextOptions {
   readonly linesBefore?: number;
   /** Called with each block before it is buffered. It may throw to refuse the input. */
   readonly onBlock?: (block: Uint8Array) => void;
+  /**
+   * Receives a long line in parts, each of which ends before a comma. Only the rest is yielded as the line. Once it
+   * returns false, it has not taken that part, and is not called again.
+   */
+  readonly onPart?: (text: string) => boolean;
 }
 
 /** Thrown when the input cannot be decoded. The message gives the position and says what to do. */
@@ -41,6 +46,10 @@ export class TextError extends Error {
 export class TextTooLongError extends TextError {}
 
 const lineFeed = 10;
+const comma = 44;
+
+/** From this length on, a line is offered in parts. */
+const longLineBytes = 64 * 1024;
 
 /**
  * Yields the lines of the input in batches. `blocks` are the chunks of the input; their producer may reuse a block's
@@ -48,8 +57,10 @@ const lineFeed = 10;
  */
 export async function* readLines(
   blocks: AsyncIterable<Uint8Array>,
-  { maxLineBytes = maxTextBytes, keepsCr = false, replacesInvalid = false, linesBefore = 0, onBlock }: TextOptions = {},
+  options: TextOptions = {},
 ): AsyncGenerator<readonly string[]> {
+  const { maxLineBytes = maxTextBytes, keepsCr = false, replacesInvalid = false, linesBefore = 0, onBlock } = options;
+  let { onPart } = options;
   const pending = new PendingBytes();
   let count = linesBefore;
   const checkLength = (bytes: number, index: number): void => {
@@ -76,6 +87,12 @@ export async function* readLines(
     const complete = pending.length + last + 1;
     pending.add(block);
     if (last !== -1) yield take(complete);
+    else if (onPart !== undefined && pending.length > longLineBytes && block.includes(comma)) {
+      const length = complete + block.lastIndexOf(comma);
+      if (onPart(decodeUtf8(pending.peek(length), replacesInvalid, count))) pending.take(length);
+      else onPart = undefined;
+      yield [];
+    }
   }
   if (pending.length > 0) yield take(pending.length, true).map((line) => line.replace(/\r$/, ""));
 }
@@ -188,9 +205,14 @@ class PendingBytes {
     this.length = length;
   }
 
-  /** Removes and returns the first `count` bytes. The result is valid until the next call of {@link add}. */
+  /** Returns the first `count` bytes. The result is valid until the next call of {@link add}. */
+  peek(count: number): Uint8Array {
+    return this.#bytes.subarray(this.#taken, this.#taken + count);
+  }
+
+  /** Like {@link peek}, and removes them. */
   take(count: number): Uint8Array {
-    const bytes = this.#bytes.subarray(this.#taken, this.#taken + count);
+    const bytes = this.peek(count);
     this.#taken += count;
     this.length -= count;
     return bytes;

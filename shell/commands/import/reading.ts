@@ -44,6 +44,11 @@ export abstract class Pass<Entry> {
     add: (entry: Entry) => void,
   ): ImportReader;
 
+  /** Returns whether a line may be read in parts. `head` ends in its first part, and counts only without a reader. */
+  protected readsParts(_head: readonly string[], _options: ReadOptions): boolean {
+    return false;
+  }
+
   /**
    * Yields the entries in batches, and throws {@link CommandFailed} at the first fault. A batch is held back until the
    * next has been read, so a short stream, or a truncated line of JSON with a whole store, is refused whole.
@@ -51,9 +56,10 @@ export abstract class Pass<Entry> {
   async *batches(text: AsyncIterable<Uint8Array>): AsyncGenerator<readonly Entry[]> {
     const limits = new ImportLimits();
     const onBlock = (block: Uint8Array): void => limits.check(block, this.#line + 1);
+    const onPart = (part: string): boolean => this.#readPart(part);
     let held: readonly Entry[] = [];
     try {
-      for await (const lines of readLines(text, { keepsCr: true, onBlock })) {
+      for await (const lines of readLines(text, { keepsCr: true, onBlock, onPart })) {
         for (const line of lines) this.#read(line);
         if (this.#entries.length === 0) continue;
         yield held;
@@ -76,6 +82,15 @@ export abstract class Pass<Entry> {
     if (!isSkipped(text)) this.#headRows++;
     const hasHeader = this.#line > (this.#options.header ?? 0);
     if (hasHeader && (this.#headRows >= headLines || this.#headLength >= maxHeadLength)) this.#readHead();
+  }
+
+  #readPart(text: string): boolean {
+    // A carriage return may end a line, which only the end of the file shows.
+    if (text.includes("\r") || !this.readsParts([...this.#head, text], this.#options)) return false;
+    this.#read(text);
+    if (this.reader === null) this.#readHead();
+    this.#line--;
+    return true;
   }
 
   #readHead(): ImportReader {

@@ -40,10 +40,19 @@ export class RecordReading extends Pass<ImportedRecord> {
       if (this.#checks !== null) check(record, this.#checks);
       add(record);
     };
-    return (options.format ?? options.separator ?? options.header) === null && startsJson(head)
+    return isJson(head, options)
       ? new RecordJsonReader(options, this.#records, onRecord)
       : new RecordTableReader(head, options, this.#records, onRecord);
   }
+
+  /** Most programs write a JSON array on one line. */
+  protected override readsParts(head: readonly string[], options: ReadOptions): boolean {
+    return this.reader === null ? isJson(head, options) : this.reader instanceof RecordJsonReader;
+  }
+}
+
+function isJson(head: readonly string[], { format, separator, header }: ReadOptions): boolean {
+  return (format ?? separator ?? header) === null && startsJson(head);
 }
 
 function check({ id: given, members, line }: ImportedRecord, { repeats, indexes, sampleId }: RecordChecks): void {
