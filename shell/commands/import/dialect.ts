@@ -214,7 +214,10 @@ function dialectOfRows(lines: string[], separators: string[], options: ReadOptio
     const pairs = rows.map((cells) => [cells[key]?.trim() ?? "", cells[value]?.trim() ?? ""] as const);
     const shown = quote(body[0]);
     if (pairs[0]?.[1] === "" && isAboveGap(body)) {
-      throw lineError(line, `${shown} may be a title or a key without a value; remove it, or give --header none`);
+      throw lineError(
+        line,
+        `${shown} may be a title or a key without a value; remove it, or give --header none; ${recordsAdvice}`,
+      );
     }
     if (mayBeHeader(pairs, isSorted)) {
       throw lineError(

@@ -65,6 +65,9 @@ export function findHeader(head: readonly string[], options: ReadOptions, id: st
   const remarks = skippedRemarks(lines, at);
   // Without an id among them, nothing proves that these are names.
   if (options.header === null && !namesId(names)) remarks.push(`Line ${line} has named the fields: ${quote(text)}`);
+  if (rows[0] !== text) {
+    remarks.push(`The # of line ${line} is in no field's name; to keep it, put that name in quotes`);
+  }
   if (isPadded) remarks.push("The spaces around cells were removed; to import them, give --keep spaces");
   return { line, ruleLine: below > line ? below : 0, separator, isPadded, remarks };
 }
@@ -80,13 +83,12 @@ function searchHeader(
   const at = wide === -1 ? first : wide;
   const withId = lines.findIndex(hasId);
   if (withId === at) return at;
-  // Without a gap, a title may also be the header of a single column.
-  const isTitleClear = at === first || isEmptyRow(lines[at - 1] ?? "");
-  if (withId === -1 && isTitleClear) return at;
-  const [upper, lower] = [first, withId === -1 ? at : withId].map((at) => at + 1).sort((a, b) => a - b) as [
-    number,
-    number,
-  ];
+  // Without a gap, a title may also be the header of a single column, and a comment that of several.
+  const above = lines[at - 1] ?? "";
+  const mayBeAbove = !isEmptyRow(above) && (at > first || hasSeveralCells(uncommented(above), separators));
+  if (withId === -1 && !mayBeAbove) return at;
+  const candidates = withId === -1 ? [Math.min(first, at - 1), at] : [first, withId];
+  const [upper, lower] = [Math.min(...candidates) + 1, Math.max(...candidates) + 1];
   throw lineError(
     upper,
     `it may be a title or the header, since line ${lower} looks like one; give --header ${upper} or --header ${lower}`,

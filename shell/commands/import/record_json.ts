@@ -83,7 +83,7 @@ export class RecordJsonReader implements ImportReader {
     }
     const record = json === text ? parsed : parseWithDigits(text) as Members;
     // What `collections` writes begins with the id, and is never changed.
-    const mayBeWrapped = !json.startsWith('{"id":') || this.#options.choices.wrappers !== undefined;
+    const mayBeWrapped = !/^\{\s*"id"/.test(text) || this.#options.choices.wrappers !== undefined;
     const name = mayBeWrapped ? wrapper.exec(json)?.[1] : undefined;
     if (name === undefined) return record;
     const doubt = `${quote(name)} may be a field, or MongoDB's wrapper of a value`;

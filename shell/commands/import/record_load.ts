@@ -90,7 +90,9 @@ async function storedIndexes(context: ShellContext, handle: Handle): Promise<Rec
     })) ?? [];
   } catch (error) {
     if (!(error instanceof ClerkError && error.code === "forbidden")) throw error;
-    context.output.note("This access token cannot read the collection's indexes, so only the store checks them");
+    context.output.note(
+      "This access token cannot read the catalog, so the collection must be declared already, and only the store checks its indexes",
+    );
     return [];
   }
 }

@@ -8,6 +8,8 @@
  */
 import { type Fields, isNumber } from "./fields.ts";
 import { CommandFailed } from "../../common/failure.ts";
+import { isComment } from "../import/entries.ts";
+import { isCaption } from "../import/totals.ts";
 
 /** Each but "text" is the flag that imports such a column. */
 type ColumnType = "text" | "numbers" | "booleans" | "json-columns";
@@ -40,6 +42,7 @@ export class CsvColumns {
   #isFirst = true;
   #hasEscapes = false;
   #repeatsHeader = false;
+  #lastId = "";
 
   /** The `selected` fields come first. */
   constructor(selected: readonly string[]) {
@@ -67,7 +70,8 @@ export class CsvColumns {
     if (!names.every((name) => fits(record.get(name), this.#types.get(name) ?? null))) {
       throw cannotWrite(`the fields of ${JSON.stringify(record.get("id"))} have changed meanwhile; try again`);
     }
-    this.#repeatsHeader ||= record.get("id") === "id";
+    this.#lastId = record.get("id") as string;
+    this.#repeatsHeader ||= this.#lastId === "id";
     return Array.from(this.#types, ([name, type]) => {
       const value = record.get(name);
       // Of all JSON, only a negative number begins like a formula, and a spreadsheet reads it as that number.
@@ -83,7 +87,8 @@ export class CsvColumns {
       return words.length === 0 ? [] : [`--${flag} ${words.join()}`];
     });
     if (this.#hasEscapes) flags.push("--unescape-formulas");
-    // Otherwise `import` would ask which line is the header.
+    // Otherwise `import` would ask whether the last row is data, and which line is the header.
+    if (isCaption(this.#lastId)) flags.push("--keep total");
     if (this.#repeatsHeader || /[\r\n]/.test(this.header())) flags.push("--header 1 --separator ,");
     return flags;
   }
@@ -116,4 +121,5 @@ function fits(value: unknown, type: ColumnType | null): boolean {
   return type === "json-columns" || type === typeOf(value);
 }
 
-const quoted = (cell: string): string => needsQuotes.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell;
+const quoted = (cell: string): string =>
+  needsQuotes.test(cell) || isComment(cell) ? `"${cell.replaceAll('"', '""')}"` : cell;

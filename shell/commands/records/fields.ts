@@ -21,8 +21,9 @@ export function fieldsOf(handle: Handle, { key, value }: Entry): Fields {
   return new Map<string, unknown>([["id", id], ...Object.entries(record)]).set("id", id);
 }
 
-/** Returns a record's JSON, on one line. */
-export const jsonOf = (fields: Fields): string => JSON.stringify(Object.fromEntries(fields));
+/** Returns a record's JSON, on one line. An object would put a field such as "2020" before the id. */
+export const jsonOf = (fields: Fields): string =>
+  `{${Array.from(fields, ([name, value]) => `${JSON.stringify(name)}:${JSON.stringify(value)}`).join()}}`;
 
 /** Whether a value of {@link Fields} is a number. One that JavaScript would change is raw JSON, without a prototype. */
 export const isNumber = (value: unknown): boolean =>

@@ -1,5 +1,5 @@
 /** `import --collection`: what files of records mean, which are refused, and what reaches the store. */
-import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertLess, assertRejects, assertStringIncludes } from "@std/assert";
 import { collection } from "../../../kv/collections/mod.ts";
 import { type Clerk, KvServer } from "../../../mod.ts";
 import type { ReadOptions } from "../../../shell/commands/import/dialect.ts";
@@ -16,12 +16,20 @@ type Options = Partial<ReadOptions & RecordOptions>;
 const untyped = { numbers: [], booleans: [], "json-columns": [] };
 const typed = (types: Partial<RecordOptions["types"]>): Options => ({ types: { ...untyped, ...types } });
 
-/** Returns the JSON of the records. A generated id is "new". */
-async function read(text: string, given: Options = {}): Promise<string> {
+function readingOf(given: Options = {}): RecordReading {
   const layout = { path: undefined, choices: {}, format: null, separator: null, header: null, columns: null };
   const options = { ...layout, collection: "c", id: null, types: untyped, unescapesFormulas: false, ...given };
-  const reading = new RecordReading(options, options, { repeats: new Repeats(64), indexes: [], sampleId: "new" });
-  const records = await Array.fromAsync(reading.batches(ReadableStream.from([new TextEncoder().encode(text)])));
+  return new RecordReading(options, options, { repeats: new Repeats(64), indexes: [], sampleId: "new" });
+}
+
+async function* blocksOf(text: string): AsyncGenerator<Uint8Array> {
+  const bytes = new TextEncoder().encode(text);
+  for (let at = 0; at < bytes.length; at += 65_536) yield bytes.subarray(at, at + 65_536);
+}
+
+/** Returns the JSON of the records. A generated id is "new". */
+async function read(text: string, given: Options = {}): Promise<string> {
+  const records = await Array.fromAsync(readingOf(given).batches(blocksOf(text)));
   return records.flat().map(({ id, members }) => jsonOfRecord(id ?? "new", members)).join("");
 }
 
@@ -50,6 +58,8 @@ const meanings: readonly (readonly [text: string, json: string, options?: Option
   ["id,'=f\n1,''-x", `{"id":"1","'=f":"''-x"}`],
   ["id,'=f,g\n1,''-x,'y", `{"id":"1","=f":"'-x","g":"'y"}`, { unescapesFormulas: true }],
   ['{"id":"1","at":{"$date":"x"}}', '{"id":"1","at":{"$date":"x"}}'],
+  ['{"id":"1","2020":{"$date":"x"}}', '{"id":"1","2020":{"$date":"x"}}'],
+  ["# Monday\nname,team\nAda,red", '{"id":"new","name":"Ada","team":"red"}'],
   ["id,n\nTotal,1\nSum,2\nb,3", '{"id":"Total","n":"1"}{"id":"Sum","n":"2"}{"id":"b","n":"3"}'],
 ];
 
@@ -70,6 +80,7 @@ const refusals: readonly (readonly [text: string, problem: string, settled?: [Op
   [`_id\nObjectId(${oid})`, '"_id" may be the id', [{ id: "_id", choices: { wrappers: "skip" } }, `{"id":"${oid}"}`]],
   ["By;Bob\nid,name\n1,Ada", "line 1: it may be a title or the header", [{ header: 2 }, ada]],
   ["# id,name\n1,Ada", "give --header 1 or --header 2", [{ header: 1 }, ada]],
+  ["# name,team\nAda,red\nBob,blue", "give --header 1 or --header 2"],
   ["name\nDoe, Jo\nRoe, Al", "give --header 1 or --header 2"],
   ["1,Ada\n2,Bob", 'line 1: "1,Ada" may be a header or data'],
   ["Ada,red", "may be a header or data", [{ header: 1 }, ""]],
@@ -107,6 +118,21 @@ Deno.test("import: refuses records with their line, and flags settle what is amb
   await refuses("id,age\n1,2", typed({ numbers: ["years"] }), 'no column "years" for --numbers');
   await refuses("id,sku\n1,a", { id: "sku" }, "would be replaced");
   await refuses('{"id":"1","sku":"a"}', { id: "sku" }, "would be replaced");
+});
+
+Deno.test("import: reads an array on one line a part at a time", async () => {
+  const values = ['"é,\\",],"', "[1.10,null]", '{"a":"\ufeff,","b":2}', `"${",".repeat(500)}"`];
+  const records = Array.from({ length: 3_000 }, (_, at) => `{"id":"${at}","v":${values[at % values.length]}}`);
+  const array = `[${records}]`;
+  const batches = await Array.fromAsync(readingOf().batches(blocksOf(array)));
+  assertLess(Math.max(...batches.map(({ length }) => length)), records.length / 2);
+  const long = ",x".repeat(100_000);
+  assertEquals(await read(`\ufeff\n${array}\r\n// ${long}\n`), records.join(""));
+  assertEquals(await read(`id;v\n1;${long}`), `{"id":"1","v":"${long}"}`);
+
+  await assertRejects(() => read(`\n${array}\n{"id":"2999"}`), CommandFailed, 'line 3: line 2 has the id "2999"');
+  await assertRejects(() => read(array.slice(0, -10)), CommandFailed, "line 1: a string has no closing quote");
+  await assertRejects(() => read(`{"id":"1","a":"b\n${ada}`), CommandFailed, "line 1: a string has no closing quote");
 });
 
 /** Imports a file, checks the exit code, and returns the notes. */
@@ -156,6 +182,7 @@ slow.test("import: declares a missing collection, and generates ids in the order
   const { context, output } = fakeContext({ clerk });
   await new LineRunner(context).run("collections --json");
   assertEquals(output.results.map((line) => JSON.parse(line).name), ["a", "b"]);
+  assertStringIncludes(await importText(clerk, "# of cars,id\n1,a", "--collection c --header 1"), "The # of line 1");
   for (const flags of ["--numbers n", "--collection a --last-wins", "--collection a --header none"]) {
     await importText(clerk, "id,n\n1,2", flags, 2);
   }
@@ -165,6 +192,7 @@ slow.test("import: names --collection for records, and prints no control charact
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
   const files = ["id,name,team\n1,Ada,red", "id,name\n1,Ada", ada, `${ada}\n${ada}`, `[${ada}]`, '{"key":"a","b":1}'];
+  files.push("Users;;\n;;\nNr;Name;Team\n1;Ada;red");
   for (const text of files) assertStringIncludes(await importText(clerk, text, "", 1), "--collection NAME", text);
   assertEquals(await importText(clerk, ada, "--format object"), "an object: 2 keys imported");
 

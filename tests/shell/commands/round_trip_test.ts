@@ -90,13 +90,23 @@ function exactly(json: string): unknown {
   );
 }
 
+/** What `import` would ask about in another program's file. */
+const ambiguous = [
+  ['{"id":"A","n":5}', '{"id":"Total","n":5}'],
+  ['{"id":"1","2020":{"$date":"x"}}'],
+  ['{"id":"```"}'],
+].map((records) => new Map(records.map((json) => [JSON.parse(json).id as string, json])));
+
 for (const format of ["csv", "jsonl"]) {
   slow.test(`a collection that is written as ${format} imports as the same records`, async () => {
     await using stack = new AsyncDisposableStack();
     const clerk = stack.use(stack.use(await KvServer.inMemory()).clerk());
     const file = stack.adopt(await Deno.makeTempFile(), (path) => Deno.remove(path));
-    for (const seed of seeds(40)) {
-      const records = new RandomRecords(seed).collection();
+    const samples = [
+      ...ambiguous.map((records, at) => [`fixed${at}`, records] as const),
+      ...Array.from(seeds(40), (seed) => [`${seed}`, new RandomRecords(seed).collection()] as const),
+    ];
+    for (const [seed, records] of samples) {
       await clerk.put(`from${seed}@meta/catalog`, '{"format":1,"indexes":[]}');
       await Promise.all(Array.from(records, ([id, json]) => clerk.put(`from${seed}/${id}`, json)));
 
