@@ -77,10 +77,10 @@ function check({ id: given, members, line }: ImportedRecord, { repeats, indexes,
       // No id has a "/", and each key of an index does.
       const earlier = isUnique ? repeats.findOther(key, null, line) : null;
       if (earlier === null) continue;
-      throw lineError(
-        line,
-        `its ${fields.join(" and ")} must be unique, but line ${earlier} has the same; change or remove one`,
-      );
+      const names = fields.join(" and ");
+      // A whole array may be on one line.
+      const value = earlier === line ? `the ${names} of ${quote(given ?? members.slice(1))}` : `its ${names}`;
+      throw lineError(line, `${value} must be unique, but line ${earlier} has the same; change or remove one`);
     }
   }
 }

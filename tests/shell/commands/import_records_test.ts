@@ -157,6 +157,11 @@ slow.test("import: checks a file against the collection's indexes first, and kee
 
   assertStringIncludes(await load("x,user7@example.com,0", 1), "line 3002: its email must be unique, but line 9 has");
   assertStringIncludes(await load("x,x,{}", 1), "line 3002: the index on team cannot hold the record");
+  const array = '[{"id":"a","email":"e"},{"id":"b","email":"e"}]';
+  assertStringIncludes(
+    await importText(clerk, array, "--collection users", 1),
+    'line 1: the email of "b" must be unique',
+  );
   assertEquals(await users.count(), 0);
 
   await users.insert({ id: "old", email: "user2500@example.com" });
