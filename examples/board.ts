@@ -51,8 +51,15 @@ const page = `<!doctype html><meta name="viewport" content="width=device-width">
     row.firstChild.onclick = () => send("PATCH", id);
     return row;
   }
-  new EventSource("/events" + location.search).onmessage = ({ data }) =>
-    list.replaceChildren(...JSON.parse(data).records.map(rowOf));
+  let redraw;
+  function draw(records) {
+    clearTimeout(redraw);
+    // A button that is replaced or moved while it is pressed would lose the click.
+    if (list.matches(":active")) redraw = setTimeout(draw, 50, records);
+    else list.replaceChildren(...records.map(rowOf));
+  }
+  const events = new EventSource("/events" + location.search);
+  events.onmessage = ({ data }) => draw(JSON.parse(data).records);
 </script>`;
 
 const web = serve(8000 + Number(id.slice(1)), async (request) => {

@@ -295,9 +295,15 @@ Deno.test({
     await add("Leak #bug #gui");
     await untilShown(all, "Leak #bug #gui", "Idea", "<b>Crash</b> #bug");
     await untilShown(bugs, "Leak #bug #gui", "<b>Crash</b> #bug");
-    await bugs.click("#list p:last-child button");
-    await untilShown(all, "Leak #bug #gui", "Idea");
-    await untilShown(bugs, "Leak #bug #gui");
+    // Another user's card arrives between the press and the release of a click.
+    await bugs.evaluate(`events.addEventListener("message", ({ data }) => document.title = data)`);
+    await bugs.hover("#list p:last-child button");
+    await bugs.whilePressed(async () => {
+      await add("Hang #bug");
+      await bugs.untilText("title", /Hang/);
+    });
+    await untilShown(all, "Hang #bug", "Leak #bug #gui", "Idea");
+    await untilShown(bugs, "Hang #bug", "Leak #bug #gui");
     assertEquals([bugs.errors, all.errors], [[], []]);
   },
 });
