@@ -13,7 +13,7 @@ import { maxPageKeys, maxQueryRanges } from "../limits.ts";
 import { planSizeProblem } from "../operations/plans.ts";
 import { encodeValue, endOfValues, isTooLong, nameProblem } from "../state/collections/index_keys.ts";
 import { fieldText } from "../state/collections/refusals.ts";
-import { type Plan, type Position, PreparedPlan } from "../state/query/plan.ts";
+import { everything, type Plan, type Position, PreparedPlan } from "../state/query/plan.ts";
 import { endOfPrefix } from "../values.ts";
 import { isRecord } from "../../raft/common/arguments.ts";
 import { describeNumber, integerProblem } from "../../raft/common/encoding/fields.ts";
@@ -54,19 +54,6 @@ export interface Pages {
   /** Returns the cursor that continues this query, and no other. */
   cursorAfter(last: Position): string;
 }
-
-/** Counts all records. */
-export const everything: Plan = {
-  index: "",
-  prefixes: [""],
-  from: "",
-  to: null,
-  where: [],
-  select: null,
-  reverse: false,
-  after: null,
-  limit: 0,
-};
 
 /** Returns the plan for `getBy`; null if no record can have that value. */
 export function uniquePlanOf(handle: Handle, name: unknown, value: unknown): Plan | null {

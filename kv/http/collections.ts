@@ -15,24 +15,11 @@ import { maxPageKeys, maxQueryRanges } from "../limits.ts";
 import type { FoundAnswer } from "../operations/answers.ts";
 import { catalogSuffix, parseCatalog, type StoredIndex } from "../state/collections/catalog.ts";
 import { encodeValue, isObject, isTooLong, nameProblem, specOf } from "../state/collections/index_keys.ts";
-import type { Plan } from "../state/query/plan.ts";
+import { everything, type Plan } from "../state/query/plan.ts";
 import { integerProblem } from "../../raft/common/encoding/fields.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
 const defaultLimit = 100;
-
-/** Counts all records. */
-const everything: Plan = {
-  index: "",
-  prefixes: [""],
-  from: "",
-  to: null,
-  where: [],
-  select: null,
-  reverse: false,
-  after: null,
-  limit: 0,
-};
 
 /** Lists the collections that can have records with a prefix: those below it, and that of its own folder. */
 export async function listCollections(call: Call): Promise<Reply> {
@@ -63,8 +50,13 @@ export async function listRecords(call: Call): Promise<Reply> {
     entries: records.map(({ id, value, version }) => ({ key: `${name}/${id}`, ...valueField(value), version })),
     cursor: cursor === null ? null : encodeCursor(identity, cursor),
     total: (await find(call, everything)).count,
-    indexes: indexes.map(({ fields, unique }) => ({ name: fields.join(), fields, unique })),
+    indexes: indexes.map(({ fields, unique }) => ({ name: nameOf(fields), fields, unique })),
   });
+}
+
+/** Names an index. A field may have a comma, as a column of a spreadsheet may. */
+function nameOf(fields: readonly string[]): string {
+  return fields.map((field) => field.replace(/[\\,]/g, "\\$&")).join();
 }
 
 function limitOf({ limit = defaultLimit }: Query): number {
@@ -82,9 +74,10 @@ async function readyIndexes({ clerk }: Call, name: string): Promise<StoredIndex[
 
 function selectionOf({ index: name, equals = [], from, to }: Query, indexes: readonly StoredIndex[]): Partial<Plan> {
   if (name === undefined && equals.length > 0) throw invalid("equals needs an index");
+  if (isTooLong(from ?? "") || isTooLong(to ?? "")) throw invalid("from or to is longer than any id; shorten it");
   if (name === undefined) return { from: from ?? "", to: to ?? null };
   if ((from ?? to) !== undefined) throw invalid("from and to are ids, and cannot be combined with an index");
-  const index = indexes.find(({ fields }) => fields.join() === name);
+  const index = indexes.find(({ fields }) => nameOf(fields) === name);
   if (index === undefined) throw invalid(`no ready index has the fields ${quote(name)}; a page lists those that exist`);
   if (equals.length > index.fields.length) throw invalid("equals has more values than the index has fields");
   // The index has no entry for a record whose array is empty.

@@ -45,6 +45,19 @@ export interface Plan {
   readonly limit: number;
 }
 
+/** Counts all records. */
+export const everything: Plan = {
+  index: "",
+  prefixes: [""],
+  from: "",
+  to: null,
+  where: [],
+  select: null,
+  reverse: false,
+  after: null,
+  limit: 0,
+};
+
 /** A prepared {@link Condition}. */
 export interface Filter extends Condition {
   /** The parts of the path. */

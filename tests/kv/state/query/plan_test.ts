@@ -1,8 +1,7 @@
 /** The plans that no program's query has, but another client may send. */
 import { assertEquals } from "@std/assert";
-import { everything } from "../../../../kv/collections/plans.ts";
 import { specOf } from "../../../../kv/state/collections/index_keys.ts";
-import { PreparedPlan } from "../../../../kv/state/query/plan.ts";
+import { everything, PreparedPlan } from "../../../../kv/state/query/plan.ts";
 
 Deno.test("plan: prefixes select only their own combinations of values", () => {
   const index = specOf({ fields: ["team", "tags[]"], unique: false });
