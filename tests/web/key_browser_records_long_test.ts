@@ -90,13 +90,26 @@ test("a table pages, follows changes under a pressed mouse, and shows its cells 
   await click(page, "#later");
   await untilIds(page, ids.slice(50));
   await page.untilText("#found", /^10 of 60 records · page 2$/);
-  const center = `((it) => ({ x: it.x + 15, y: it.y + 10 }))(rows.querySelector("td").getBoundingClientRect())`;
-  await page.pointAt(await page.evaluate(center) as { x: number; y: number });
+  await page.hover("#rows td");
   await page.whilePressed(async () => {
     await clerk.put("t/r60", '{"n":1}');
     await page.untilText("#rows td", /^1$/);
   });
   await untilEditor(page, '{\n  "n": 1\n}');
+});
+
+test("a long number finds no neighbour, and a write keeps the selected text", async (world) => {
+  const { page, clerk, api } = world;
+  await collection(clerk, "t", { indexes: { n: ["n"] } }).sync();
+  await clerk.put("t/a", '{"n":1234567890123456789}');
+  await clerk.put("t/b", '{"n":1234567890123456790}');
+  await page.open(`${api}/#prefix=t/&table=n&is=1234567890123456790`);
+  await page.untilText("#found", /of 2 records/);
+  const ids = await page.texts("#rows th");
+  await page.evaluate(`getSelection().selectAllChildren(rows.querySelector("tr:last-child td"))`);
+  await clerk.put("t/c", "{}");
+  await page.untilText("#found", /of 3 records/);
+  assertEquals([ids, await page.evaluate("String(getSelection())")], [["b"], "1234567890123456790"]);
 });
 
 test("the keys of indexes are hidden and read-only, but keys that resemble them are not", async (world) => {

@@ -38,13 +38,25 @@ function queryOf({ by, values }: Search): Record<string, string> {
   return { index: by, equals: JSON.stringify(values.map((typed) => ({ in: valuesFor(typed) }))) };
 }
 
+/** An index rounds a long integer, and so also finds its neighbours. This drops the records that lack its digits. */
+function withExactNumbers(page: RecordPage, { values }: Search): RecordPage {
+  const long = values.flatMap((typed) => /^\s*-?(\d{16,})\s*$/.exec(typed)?.[1] ?? []);
+  const entries = page.entries.filter(({ key, value }) => long.every((digits) => `${key} ${value}`.includes(digits)));
+  return { ...page, entries };
+}
+
 function shortened(text: string): (Node | string)[] {
   const shown = text.length > maxCellLength ? `${text.slice(0, maxCellLength).toWellFormed()}…` : text;
   return visibleName(shown, marked);
 }
 
+/** The JSON in each cell. To fill a cell again would drop the user's selection. */
+const filled = new WeakMap<HTMLTableCellElement, string>();
+
 /** A string is shown without quotes. Anything else is shown as it is stored, so a long number keeps its digits. */
 function fillCell(cell: HTMLTableCellElement, json = ""): void {
+  if (filled.get(cell) === json) return;
+  filled.set(cell, json);
   const isString = json.startsWith('"');
   cell.replaceChildren(...shortened(isString ? JSON.parse(json) : json));
   setAttributes(cell, { class: !isString && "json" });
@@ -106,7 +118,7 @@ export class RecordTable extends Loader {
   protected async load(signal: AbortSignal): Promise<void> {
     const cursor = this.#cursors.at(-1);
     const query = { ...queryOf(this.#search), ...(cursor !== undefined && { cursor }) };
-    const page = await listRecords(this.#prefix.slice(0, -1), query, signal);
+    const page = withExactNumbers(await listRecords(this.#prefix.slice(0, -1), query, signal), this.#search);
     if (signal.aborted) return;
     if (JSON.stringify(page.indexes) !== JSON.stringify(this.#indexes)) {
       this.#indexes = page.indexes;
@@ -115,7 +127,7 @@ export class RecordTable extends Loader {
     const omitted = this.#draw(page);
     const { entries: { length }, total } = page;
     const count = `${length} of ${total.toLocaleString("en")} ${total === 1 ? "record" : "records"}`;
-    const isMiss = length === 0 && cursor === undefined && this.#search.values.length > 0;
+    const isMiss = length === 0 && cursor === undefined && page.cursor === null && this.#search.values.length > 0;
     const parts = [
       isMiss ? "No record has exactly this value" : count,
       ...this.#next.hidden ? [] : [`page ${this.#cursors.length + 1}`],
