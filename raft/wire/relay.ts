@@ -5,8 +5,8 @@
  *
  * Invariants:
  * - **A relayed client has exactly its own rights.** The leader gets its token, and never takes it for a node unless
- *   it is one: the relay proves the node key only for a client that has. A leader of 0.10 would serve the log to the relay's certificate, so of the requests about members only
- *   an operator's pass. The leader counts the connection toward the limit of the client's host.
+ *   it is one: the relay proves the node key only for a client that has. Of the requests about members, only an
+ *   operator's are relayed. The leader counts the connection toward the limit of the client's host.
  * - **One hop, to this node's leader**, at the address of the open peer link. The client names neither.
  * - **Only a voter relays.** It could become the leader anyway, whereas a firewall may rely on a non-voter to take no
  *   writes.
