@@ -38,4 +38,5 @@ export const upgradeSteps: readonly UpgradeStep[] = [
 /** The names of the tests that run a passage which the last release's guides lack, by their file in `tests/`. */
 export const testsOfNewPassages: Readonly<Record<string, readonly RegExp[]>> = {
   "docs/lost_token_long_test.ts": [/with the node key/],
+  "e2e/guides/sqlite_long_test.ts": [/the guide's statements/],
 };

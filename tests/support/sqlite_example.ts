@@ -116,7 +116,7 @@ export class SqliteExample implements AsyncDisposable {
   #withOwnPorts(text: string): string {
     return text
       .replace(/\b700(\d)\b/g, (_, node) => `${this.#basePort + Number(node)}`)
-      .replace(/\b8000\b/, `${this.#basePort + maxNodes}`);
+      .replace(/\b800(\d)\b/g, (_, node) => `${this.#basePort + maxNodes + Number(node)}`);
   }
 
   async #writePrograms(): Promise<void> {

@@ -36,6 +36,14 @@ Deno.test("example sqlite: import, backup and restore keep the rows and the lock
   assertEquals(db.prepare("SELECT count(*) AS count FROM items").get().count, 2_000);
 });
 
+Deno.test("example sqlite: the guide's statements go to three different nodes", async () => {
+  await using example = await SqliteExample.prepare();
+  for (const node of [1, 2, 3]) example.start(node, "deno");
+  for (const node of [1, 2, 3]) await example.call(node, "/query", ["SELECT 1"]);
+  const printed = await example.runGuide("CREATE TABLE users");
+  assertEquals(printed.replace(/\s/g, ""), '{"rows":[]}{"rows":[]}{"rows":[{"name":"ann"}]}');
+});
+
 function createDatabase(example, schema) {
   rmSync(example.path("app.db"), { force: true });
   using db = new DatabaseSync(example.path("app.db"));
