@@ -48,7 +48,13 @@ const models: Readonly<Record<string, string>> = {
 
 /** Commands whose task a guide describes. The page leaves their further details to `--help`. */
 const explainedInGuides = [
+  "shell",
   "collections",
+  "lease",
+  "lock",
+  "locks",
+  "queue",
+  "import",
   "member add",
   "upgrade status",
   "token add",

@@ -4,6 +4,10 @@
  * A node with a small state *resumes* from its spare snapshot: the machine restores it, and applies only later entries.
  * Raft still starts from the newest regular snapshot. That and all log after it are verified, so every start has checked
  * a whole copy that does not depend on the spare. Older files are verified later (`deferred_check.ts`).
+ * A watch that was behind waits until the node has read the skipped log in the background.
+ *
+ * A larger state replays all of the log after its newest snapshot, index builds included, and a snapshot follows a long
+ * replay. An occasional start also verifies all files.
  *
  * @module
  */

@@ -6,8 +6,8 @@ import { blocksOf } from "./guide_blocks.ts";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 
-/** Patterns that are meant as patterns: those of a `case`, and those that match the files of an earlier step. */
-const patterns = ["*)", "[1-9]*)", "app.db*;", "out/mr-out-*", "words/mr-out-*"];
+/** Patterns that are meant as patterns: they match the files of an earlier step. */
+const patterns = ["app.db*;", "out/mr-out-*"];
 
 /** Returns the words that zsh would not pass on as they are: a comment, a pattern, or a reference to the history. */
 function hazardsIn(commands) {

@@ -6,7 +6,8 @@
  * snapshot, and T the snapshot threshold. A transfer starts up to T behind the end of the log, or 2 T if the next
  * snapshot is late. While the link is faster than the writes, less than S is written before it ends.
  * Followers may pin S + 2 T of commands, so such a catch-up converges. Beyond that the newest snapshot is the shorter way:
- * the transfer restarts with it, and the leader warns.
+ * the transfer restarts with it, and the leader warns. A new leader restarts it too. With writes at half the link's
+ * speed, a follower receives a little over 2 S.
  *
  * @module
  */
