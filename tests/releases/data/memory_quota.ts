@@ -1,5 +1,5 @@
 /**
- * The stores in the archives whose quota counts memory. What {@link writeMemoryQuotas} writes must never change,
+ * The stores in the archives whose quota counts memory. What {@link writeMemoryQuotas} stores must never change,
  * because `write.ts` ran it.
  *
  * The log of each store ends with a write that was refused only because the quota counts memory. A release that loses
@@ -10,8 +10,11 @@
 import { until } from "../../support/until.ts";
 import { address, type Checkout, coverBySnapshot, soleNode, stageOptions, stages } from "./stages.ts";
 
-/** Exceeds a quota of 1 MiB in memory, where each character takes two bytes, but not in UTF-8. */
-const wideValue = "漢".padEnd(700_000, "a");
+const quotaBytes = 2 ** 20;
+/** The UTF-8 bytes of the key "kept" and its value. */
+const keptBytes = 1_006;
+/** The bytes of both keys and values fit into the quota, but not the memory that each key takes besides. */
+const refusedValue = "a".repeat(quotaBytes - keptBytes - "refused".length);
 
 /**
  * Writes a store and a sharded store to `quota/snapshot`; they count memory from the start. The archives up to 0.15.0
@@ -40,8 +43,8 @@ export async function writeMemoryQuotas({ balsa }: Checkout, out: string): Promi
         await coverBySnapshot(server, write);
         continue;
       }
-      await until("the quota to count memory", () => server.status().storeBytes > 2_000);
-      const failure = await clerk.put("refused", wideValue).catch((error: unknown) => error);
+      await until("the quota to count memory", () => server.status().storeBytes > keptBytes);
+      const failure = await clerk.put("refused", refusedValue).catch((error: unknown) => error);
       if (!(failure instanceof ClerkError && failure.code === "storeFull")) {
         throw new Error("Cannot store a refused write: the put did not fail with storeFull", { cause: failure });
       }
