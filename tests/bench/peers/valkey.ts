@@ -26,7 +26,7 @@ export const bullMqPackage = "bullmq@6.9";
 
 /** Installs ioredis in `directory`, and any other packages. */
 export async function installIoredis(directory: string, ...others: string[]): Promise<void> {
-  await outputOf("npm", ["install", "--prefer-offline", "--no-audit", "--prefix", directory, "ioredis@5", ...others]);
+  await outputOf("npm", ["install", "--prefer-offline", "--no-audit", "--prefix", directory, "ioredis@6", ...others]);
 }
 
 const serverPrefix = "server-";
