@@ -188,6 +188,9 @@ export async function storeLog(run: Run): Promise<void> {
   if (clusterVersion < 9) return;
   for (const dataBytes of [0, 50_000]) await exceedRecordLimits(run, dataBytes);
   if (clusterVersion < 10) return;
-  for (const firstVersion of [9, 10]) await exceedRecoveryOffset(run, firstVersion);
+  // A compact store refuses an earlier version.
+  for (const firstVersion of clusterVersion < 12 ? [9, 10] : [clusterVersion]) {
+    await exceedRecoveryOffset(run, firstVersion);
+  }
   if (clusterVersion >= 11) await keepIndexes(run);
 }
