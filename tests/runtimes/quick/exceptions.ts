@@ -48,6 +48,11 @@ const onBun: readonly Exception[] = [
     reason: "The tests expect V8's wording of a TypeError",
   },
   {
+    test: /map_properties_test.ts: a property of a .* ReplicatedMap is rejected/,
+    error: /include "size", but got "Attempted to assign to readonly property/,
+    reason: "Only V8 names the property in this TypeError",
+  },
+  {
     test: /backpressure: the bytes of requests in flight are limited too/,
     error: /Expect 1[2-6] <= 11/,
     reason: "The limit can be exceeded by one read, and Bun's reads are larger than the 64 KiB that the test allows",
