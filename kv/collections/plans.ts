@@ -5,7 +5,7 @@
  */
 import { cannotQuery, invalid } from "./errors.ts";
 import { byId, type Handle, type Index } from "./handle.ts";
-import { entryKeyOf, rangeOf } from "./ranges.ts";
+import { entryKeyOf, wholeRangeOf } from "./ranges.ts";
 import type { Paging } from "./types.ts";
 import { alternativesOf, conditionsOf } from "./where.ts";
 import { decodeCursor, encodeCursor, type QueryIdentity } from "../client/index_cursor.ts";
@@ -62,7 +62,7 @@ export function uniquePlanOf(handle: Handle, name: unknown, value: unknown): Pla
   if (!index.unique || !Array.isArray(values) || values.length !== index.fields.length || values.includes(null)) {
     throw invalid("Cannot call getBy(): it needs a unique index, and no null value for any of its fields; use list");
   }
-  const key = Array.from(values, (value, at) => encode(value, index.fields[at])).join("");
+  const key = encodeAll(values, index.fields);
   return isTooLong(`${key}\0`) ? null : { ...everything, index: index.spec, prefixes: [key], limit: 1 };
 }
 
@@ -85,7 +85,7 @@ export function planOf(handle: Handle, query: GivenQuery, limit: number): Plan {
   if (prefixes.some((prefix) => isTooLong(prefix + from) || isTooLong(prefix + (to ?? "")))) {
     throw cannotQuery("a value is longer than any that an index can hold");
   }
-  const where = conditionsOf((query.where ?? {}) as Members);
+  const where = query.where ? conditionsOf(query.where as Members) : [];
   const select = selectionOf((query.select ?? null) as string[] | null);
   const reverse = query.reverse ?? false;
   const plan = { index: index.spec, prefixes, from, to, where, select, reverse, after: null, limit };
@@ -134,9 +134,13 @@ export function continued(handle: Handle, plan: Plan, last: Position): Plan {
 /** Binds a cursor to its query. The size of a page and its fields may change between two pages. */
 function identityOf(handle: Handle, plan: Plan): QueryIdentity {
   const index = handle.indexWith(plan.index);
-  const ranges = plan.prefixes.map((prefix) => rangeOf(index, { ...plan, after: null }, prefix));
-  const bounds = ranges.flatMap(({ prefix, from, to }) => [prefix, from, to]);
-  return [handle.name, plan.index, ...bounds, plan.reverse, ...plan.where];
+  const identity: unknown[] = [handle.name, plan.index];
+  for (const prefix of plan.prefixes) {
+    const { from, to } = wholeRangeOf(index, plan, prefix);
+    identity.push(prefix, from, to);
+  }
+  identity.push(plan.reverse, ...plan.where);
+  return identity;
 }
 
 function indexNamed({ indexes }: Handle, name: unknown): Index {
@@ -155,7 +159,15 @@ function encode(value: unknown, field: string | undefined): string {
   throw invalid(`Cannot use ${describeNumber(value)} as ${quote(field)} in an index: ${advice}`);
 }
 
+/** Returns the part of a key for the values of the first `fields`. */
+function encodeAll(values: readonly unknown[], fields: readonly string[]): string {
+  let key = "";
+  for (let at = 0; at < values.length; at++) key += encode(values[at], fields[at]);
+  return key;
+}
+
 function prefixesOf(equals: readonly unknown[], fields: readonly string[]): string[] {
+  if (!equals.some(isRecord)) return [encodeAll(equals, fields)];
   const choices = Array.from(equals, (given, at) => {
     const values = isRecord(given) ? alternativesOf(given, `${quote(fields[at])} in equals`) : [given];
     return values.map((value) => encode(value, fields[at]));
