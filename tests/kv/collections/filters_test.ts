@@ -180,3 +180,10 @@ slow.test("collections: a transaction refuses a filter that no commit could chec
     assertEquals(sizes, [[4, true], [6, false]]);
   }
 });
+
+test("has does not take another record's element of a unique index for its own", async (_, { clerk }) => {
+  const people = collection(clerk, "people", { unique: { alias: ["aliases[]"] } });
+  await people.insertMany([{ id: "1", aliases: ["a", "c"] }, { id: "2", aliases: ["b"] }]);
+  const count = (alias) => people.count({ index: "alias", equals: ["a"], where: { aliases: { has: alias } } });
+  assertEquals([await count("b"), await count("c")], [0, 1]);
+});

@@ -140,3 +140,13 @@ Deno.test("shard time: a copy that was frozen at version 11 goes only to a group
   assertEquals(two.run(install).kind, "accepted");
   assertEndsIn(two, 6_000);
 });
+
+Deno.test("shard time: a recovery at version 11 marks a copy that was frozen before, and has no next owner", () => {
+  const [one] = twoGroups([before, before], 0);
+  configureAll([one], { ...configuration(2, 0), groups: {}, abandoned: [1] });
+  one.switchTo(shardTimeSince);
+  const { placement } = one.machine.state.frozen.get("0/2")!.hosted.store;
+  assertEquals(placement.isMarked, false);
+  one.machine.recovered(one.timeMs);
+  assertEquals(placement.isMarked, true);
+});
