@@ -12,7 +12,7 @@ import {
   maxQueryFields,
   maxQueryRanges,
 } from "../limits.ts";
-import { isObject, parseJson } from "../state/collections/index_keys.ts";
+import { countValues, isObject, parseJson } from "../state/collections/index_keys.ts";
 import type { Operator, Plan } from "../state/query/plan.ts";
 import { recordsKey } from "./collections.ts";
 import { integerProblem, ShapeError, type TextLimits, textProblem } from "../../raft/common/encoding/fields.ts";
@@ -90,9 +90,9 @@ function arePrefixes(prefixes: unknown, index: unknown): boolean {
   const spec = index === "" ? [false] : parseJson(isText(index) ? index : null);
   if (!Array.isArray(spec) || !isListOf(prefixes, isBound)) return false;
   const counts = new Set(
-    (prefixes as string[]).map((it) => it === "" || it.endsWith("#") ? it.split("#").length : NaN),
+    (prefixes as string[]).map((it) => it === "" || it.endsWith("#") ? countValues(it) : NaN),
   );
-  return counts.size <= 1 && counts.values().every((count) => count <= spec.length);
+  return counts.size <= 1 && counts.values().every((count) => count < spec.length);
 }
 
 function isSpec(index: unknown): boolean {

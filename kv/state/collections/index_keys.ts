@@ -242,6 +242,13 @@ function wordAt(digits: string, start: number): number {
   return word;
 }
 
+/** Returns how many encoded values a string has. */
+export function countValues(values: string): number {
+  let count = 0;
+  for (let at = values.indexOf("#"); at >= 0; at = values.indexOf("#", at + 1)) count++;
+  return count;
+}
+
 /** Returns where the `count` values end that begin at `start` in a key. */
 export function endOfValues(key: string, start: number, count: number): number {
   let end = start;

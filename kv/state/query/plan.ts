@@ -5,6 +5,7 @@
  * @module
  */
 import {
+  countValues,
   decodeValue,
   definitionOfSpec,
   entriesOf,
@@ -91,7 +92,7 @@ export class PreparedPlan {
     this.filters = plan.where.map((one) => ({ ...one, names: one.path.split("."), test: testOf(one) }));
     const fields = plan.index === "" ? [] : definitionOfSpec(plan.index).fields;
     const { paths } = indexerOf({ fields, unique: false });
-    this.fixedCount = (plan.prefixes[0] ?? "").split("#").length - 1;
+    this.fixedCount = countValues(plan.prefixes[0] ?? "");
     this.order = { prefix: "", paths: paths.slice(this.fixedCount), unique: false };
     this.#fixed = paths.slice(0, this.fixedCount).map((path) => ({ ...path, parts: new Map() }));
     for (const prefix of plan.prefixes) {
