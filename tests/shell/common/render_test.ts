@@ -136,6 +136,11 @@ Deno.test("renderForTerminal escapes control characters", () => {
   assertEquals(renderForTerminal("grün 👍"), "grün 👍");
 });
 
+Deno.test("renderForTerminal escapes what would reverse the following columns, but not right-to-left text", () => {
+  assertEquals(renderForTerminal("a\u202eb\u2067c"), "a\\u202eb\\u2067c");
+  assertEquals(renderForTerminal("שלום\u200f!"), "שלום\u200f!");
+});
+
 Deno.test("a palette without colors leaves text unchanged", () => {
   assertEquals(plain.bad("x"), "x");
   assertEquals(palette(true).good("x"), "\x1b[32mx\x1b[39m");
