@@ -262,9 +262,9 @@ async function compareSpeed(): Promise<void> {
 }
 
 async function compareSeeds(count: number): Promise<void> {
-  const program = (library: string, skipScenarios: boolean): string =>
+  const program = (library: string, allowsScenarios: boolean): string =>
     `const { traceHashes } = await import("${library}");
-    const hashes = JSON.stringify(await traceHashes(${count}, ${skipScenarios}));`;
+    const hashes = JSON.stringify(await traceHashes(${count}, ${allowsScenarios}));`;
   const compare = (name: string, hashes: string, expected: readonly string[]): void => {
     const isSame = hashes === JSON.stringify(expected);
     record(
@@ -273,10 +273,10 @@ async function compareSeeds(count: number): Promise<void> {
       `${count} seeds of the simulation: ${isSame ? "same traces as on Deno" : `other traces: ${hashes}`}`,
     );
   };
-  const expected = await traceHashes(count, false);
+  const expected = await traceHashes(count, true);
   await Deno.writeTextFile(
     `${work}/compare.js`,
-    `${program("./seeds.js", false)} console.log(hashes); process.exit();`,
+    `${program("./seeds.js", true)} console.log(hashes); process.exit();`,
   );
   for (const { name, program: runtime } of runtimes) {
     const { text } = await run(runtime, "compare.js");
@@ -285,8 +285,8 @@ async function compareSeeds(count: number): Promise<void> {
   const isInstalled = (await new Deno.Command(chromium, { args: ["--version"] }).output().catch(() => null)) !== null;
   if (!isInstalled) return console.log(`       Chromium: skipped, because ${chromium} was not found; set CHROMIUM`);
   // The scenarios need node:crypto and Buffer, which a page does not have.
-  const inPage = await runInChromium(`${work}/seeds_in_a_page.js`, `${program("./library.js", true)} send(hashes);`);
-  compare("Chromium", inPage, await traceHashes(count, true));
+  const inPage = await runInChromium(`${work}/seeds_in_a_page.js`, `${program("./library.js", false)} send(hashes);`);
+  compare("Chromium", inPage, await traceHashes(count, false));
 }
 
 async function main(): Promise<number> {

@@ -20,16 +20,14 @@ if ("Bun" in globalThis) {
   };
 }
 
-// Node has these since version 25. The simulation uses them, but the library does not.
-Uint8Array.prototype.toHex ??= function (this: Uint8Array): string {
-  return Array.from(this, (byte) => byte.toString(16).padStart(2, "0")).join("");
-};
-Uint8Array.fromHex ??= (hex) => Uint8Array.from(hex.match(/../g) ?? [], (pair) => parseInt(pair, 16));
+/** The scenarios of a seed take about twenty times as long as its run under faults, so only some seeds have them. */
+const seedsPerScenarios = 25;
 
 /** Runs the seeds from 1 to `count`, and returns the trace hash of each. */
-export async function traceHashes(count: number, skipScenarios: boolean): Promise<string[]> {
+export async function traceHashes(count: number, allowsScenarios: boolean): Promise<string[]> {
   const hashes: string[] = [];
   for (let seed = 1; seed <= count; seed++) {
+    const skipScenarios = !allowsScenarios || seed % seedsPerScenarios !== 1;
     hashes.push((await runSeed(seed, { chaosMs: 2_000, skipScenarios })).traceHash);
   }
   return hashes;
