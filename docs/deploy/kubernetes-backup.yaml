@@ -33,7 +33,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: registry.example.com/balsa:0.16.0
+              image: registry.example.com/balsa:0.17.0
               workingDir: /backups
               command:
                 - sh

@@ -25,7 +25,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: restore
-      image: registry.example.com/balsa:0.16.0
+      image: registry.example.com/balsa:0.17.0
       command: [sleep, infinity]
       securityContext:
         allowPrivilegeEscalation: false

@@ -58,7 +58,7 @@ spec:
       containers:
         - name: balsa
           # Set this to the image that you pushed. A name without a registry would pull an unrelated image from Docker Hub.
-          image: registry.example.com/balsa:0.16.0
+          image: registry.example.com/balsa:0.17.0
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: { drop: [ALL] }
