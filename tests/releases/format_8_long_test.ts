@@ -3,14 +3,17 @@ import { assert, assertEquals, assertGreater, assertLessOrEqual } from "@std/ass
 import { Buffer } from "node:buffer";
 import { globSync } from "node:fs";
 import { basename, dirname } from "node:path";
+import * as collections from "../../kv/collections/mod.ts";
 import { KvMachine } from "../../kv/machine/machine.ts";
 import { ShardGroupMachine } from "../../kv/shards/machine/machine.ts";
 import { owned } from "../../kv/state/entry.ts";
 import { rebuildStore } from "../../kv/stopped_store.ts";
 import { compactSince } from "../../kv/version.ts";
-import { Clerk, KvServer, type KvServerOptions } from "../../mod.ts";
+import * as balsa from "../../mod.ts";
+import { Clerk, KvServer, type KvServerOptions, ShardClerk, ShardServer } from "../../mod.ts";
 import { Sessions } from "../../raft/rsm/service/server/sessions.ts";
 import { until } from "../support/until.ts";
+import { declared, wideValue, writeCompactSwitch } from "./data/compact_switch.ts";
 import { address, coverBySnapshot } from "./data/stages.ts";
 import { StoredData } from "./data/stored_data.ts";
 import { releases } from "./releases.ts";
@@ -104,3 +107,34 @@ for (const { name: release } of releases) {
     await checkRestart(data, [await data.restored("store.backup")]);
   });
 }
+
+async function checkSwitchInLog(data: StoredData): Promise<void> {
+  const controllers = [address(2)];
+  const node = (id: string, n: number) => data.soleNodeIn("switch", id, n);
+  await using _store = await KvServer.start(await node("n1", 1));
+  await using _controller = await KvServer.start({ ...await node("c1", 2), clusterName: "shard-controller" });
+  await using _group = await ShardServer.start({ ...await node("a1", 3), group: 1, controllers });
+  await using plain = new Clerk([address(1)], data.client);
+  await using sharded = new ShardClerk(controllers, data.client);
+  for (const clerk of [plain, sharded]) {
+    assertEquals(await clerk.count({ prefix: "wide/11" }), 0, "the write before the switch must be refused");
+    assert(await clerk.get("wide/12") === wideValue, "the write after the switch must be accepted");
+    const users = collections.collection(clerk, "{a}/users", declared);
+    for (const id of ["11", "12"]) assertEquals((await users.getBy("email", `${id}@é`))?.id, id);
+  }
+}
+
+const claim = "a log with the switch to version 12 charges each write as its version did";
+
+for (const { name: release } of releases.filter(({ clusterVersion }) => clusterVersion >= 12)) {
+  Deno.test(`data of ${release}: ${claim}`, async () => {
+    await using data = await StoredData.of(release);
+    await checkSwitchInLog(data);
+  });
+}
+
+Deno.test(`data of this code: ${claim}`, async () => {
+  await using data = await StoredData.empty();
+  await writeCompactSwitch({ balsa }, collections, data.directory, data.node.platform);
+  await checkSwitchInLog(data);
+});

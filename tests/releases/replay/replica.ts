@@ -62,10 +62,12 @@ export class Replica<Command, Result, Machine extends StateMachine<Command, Resu
   nowMs = 1_790_000_000_000;
   readonly #run: Run;
   readonly #create: () => Machine;
+  #clusterVersion: number;
   #index = 0;
 
   constructor(run: Run, create: () => Machine) {
     this.#run = run;
+    this.#clusterVersion = run.clusterVersion;
     this.#create = create;
     this.machine = create();
     this.machine.usesVersion?.(run.clusterVersion, this.nowMs);
@@ -73,18 +75,25 @@ export class Replica<Command, Result, Machine extends StateMachine<Command, Resu
 
   /** Makes this the replica of a cluster that was bootstrapped at its version, rather than upgraded to it. */
   bootstrap(): void {
-    if (this.#run.clusterVersion >= 7) this.machine.bootstrapped?.(this.nowMs);
+    if (this.#clusterVersion >= 7) this.machine.bootstrapped?.(this.nowMs);
+  }
+
+  /** Applies the switch to a higher cluster version. */
+  switchTo(clusterVersion: number): void {
+    this.#clusterVersion = clusterVersion;
+    this.machine.usesVersion?.(clusterVersion, this.nowMs);
+    this.#run.transcript.write("switch", clusterVersion, this.machine.digest?.(), this.machine.newerDigest?.());
   }
 
   /** Applies an entry. `shown` selects the part of the result that releases must agree on. */
   async apply(command: Command, shown: (result: Result) => unknown = (result) => result): Promise<Result> {
     const { machine, term, nowMs } = this;
-    const { transcript, clusterVersion } = this.#run;
+    const { transcript } = this.#run;
     const codec = machine.commandCodec;
     if (codec === undefined) throw new Error("the machine has no codec");
     const entry = codec.encode(command).slice();
     const since = codec.sinceOf?.(command) ?? 0;
-    if (since > clusterVersion) throw new Error(`${canonical(command)} requires cluster version ${since}`);
+    if (since > this.#clusterVersion) throw new Error(`${canonical(command)} requires cluster version ${since}`);
     const result = machine.apply(codec.decode(entry.slice()), { index: ++this.#index, term, clusterTimeMs: nowMs });
     const digests = [machine.digestOfResult?.(result), machine.digest?.(), machine.newerDigest?.()];
     transcript.write(this.#index, entry, shown(result), digests);
@@ -95,7 +104,7 @@ export class Replica<Command, Result, Machine extends StateMachine<Command, Resu
 
   /** Takes a snapshot. With `restarts`, or else half of the time, the log continues on a machine that restores it. */
   async snapshot({ restarts = false } = {}): Promise<void> {
-    const { transcript, random, clusterVersion } = this.#run;
+    const { transcript, random } = this.#run;
     const source = this.machine.snapshot();
     const chunks = await Array.fromAsync(source.chunks(), (chunk) => chunk.slice());
     source.release();
@@ -103,13 +112,14 @@ export class Replica<Command, Result, Machine extends StateMachine<Command, Resu
     transcript.write("snapshot", bytes);
     if (!restarts && random.chance(0.5)) return;
     this.machine = this.#create();
-    this.machine.usesVersion?.(clusterVersion, this.nowMs);
+    this.machine.usesVersion?.(this.#clusterVersion, this.nowMs);
     await this.machine.restore(sourceOf([bytes]).chunks());
   }
 
   /** Advances the time. Rarely, sessions expire, the wall clock jumps, or the cluster is recovered from a backup. */
   advanceTime(): void {
-    const { random, clusterVersion } = this.#run;
+    const { random } = this.#run;
+    const clusterVersion = this.#clusterVersion;
     this.nowMs += random.chance(0.002) ? 3_700_000 : random.integer(60);
     if (random.chance(0.002)) this.machine.recovered?.(this.nowMs, clusterVersion >= 7 ? this.nowMs + 9 : undefined);
     if (clusterVersion < 7 || !random.chance(0.005)) return;

@@ -60,6 +60,11 @@ class ShardedStore {
     group.advanceTime();
   }
 
+  /** Switches one group to a higher cluster version. */
+  switchGroup(id: number, clusterVersion: number): void {
+    this.#groups[id - 1]?.switchTo(clusterVersion);
+  }
+
   /** Changes the configuration, as the controller does. */
   #reconfigure(mayGiveUp: boolean): void {
     const { machines, random, transcript } = this.#run;
@@ -211,6 +216,25 @@ async function recoverByClock(run: Run): Promise<void> {
   }
 }
 
+/** Switches the groups from cluster version 11 one by one, while their shards move. */
+async function switchWhileMoving(run: Run): Promise<void> {
+  const store = new ShardedStore({ ...run, clusterVersion: 11 }, true);
+  for (let step = 0; step < 100; step++) await store.step(false);
+  for (const id of groupIds) {
+    store.switchGroup(id, run.clusterVersion);
+    for (let step = 0; step < 50; step++) await store.step(false);
+  }
+}
+
+/** Gives a group the largest quota of cluster version 12. */
+async function raiseQuota(run: Run): Promise<void> {
+  const group: Group = new Replica(run, () => groupMachine(run.machines, 1));
+  group.bootstrap();
+  await group.apply({ kind: "open", term: group.term, quotaBytes: 2 ** 36 });
+  await group.snapshot({ restarts: true });
+  await group.snapshot();
+}
+
 export async function shardsLog(run: Run): Promise<void> {
   for (const isBootstrapped of [false, true]) {
     const store = new ShardedStore(run, isBootstrapped);
@@ -219,4 +243,7 @@ export async function shardsLog(run: Run): Promise<void> {
   await new ShardedStore(run, false).dropAfterGivingUp();
   if (run.clusterVersion >= 9) await exceedRecordLimit(run);
   if (run.clusterVersion >= 10) await recoverByClock(run);
+  if (run.clusterVersion < 12) return;
+  await switchWhileMoving(run);
+  await raiseQuota(run);
 }

@@ -7,6 +7,7 @@ import type { Operation } from "../../../kv/operations/mod.ts";
 import { encodeV8Number } from "../../../kv/state/open_kv/v8_numbers.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { SessionResult } from "../../../raft/rsm/service/protocol.ts";
+import { compactStoreLog } from "./compact_store_log.ts";
 import { Replica, type Run } from "./replica.ts";
 import { keyedDeletes, smallLimits, type StoreCommand, StoreCommands } from "./store_commands.ts";
 
@@ -193,4 +194,5 @@ export async function storeLog(run: Run): Promise<void> {
     await exceedRecoveryOffset(run, firstVersion);
   }
   if (clusterVersion >= 11) await keepIndexes(run);
+  if (clusterVersion >= 12) await compactStoreLog(run);
 }
