@@ -37,7 +37,7 @@ async function findStaticMethod(page: BrowserPage, site: string): Promise<void> 
 
 async function findExplanation(page: BrowserPage, site: string): Promise<void> {
   await page.open(`${site}/index.html`);
-  const guides = { transact: "modelling.html#commit-several-writes-together", watch: "store.html#watches" };
+  const guides = { transact: "transactions.html#transactions-on-collections", watch: "store.html#watches" };
   for (const [query, guide] of Object.entries(guides)) {
     await searchFor(page, query);
     await untilValue(page, `document.querySelector('#search a[href^="docs/"]')?.getAttribute("href")`, `docs/${guide}`);
