@@ -6,6 +6,7 @@
  */
 import { Problem } from "./replies.ts";
 import { parseJson } from "../state/collections/index_keys.ts";
+import { longIntegerProblem } from "../state/collections/json_numbers.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 import { consistencies } from "../../raft/rsm/service/client/contracts/options.ts";
 
@@ -50,7 +51,10 @@ const jsonArray: ParameterType<unknown[]> = {
   schema: text.schema,
   parse(text) {
     const parsed = parseJson(text);
-    return Array.isArray(parsed) ? parsed : undefined;
+    if (!Array.isArray(parsed)) return undefined;
+    const reason = longIntegerProblem(text);
+    if (reason !== null) throw invalid(reason);
+    return parsed;
   },
 };
 

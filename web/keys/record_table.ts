@@ -24,18 +24,23 @@ export interface TableEvents {
   readonly onDenied: (error: ApiError) => void;
 }
 
-/** A cell shows the string "7" and the number 7 alike, so typing 7 finds both. An empty field also finds null. */
-function valuesFor(typed: string): unknown[] {
+/**
+ * Returns the JSON of the values to find. A cell shows the string "7" and the number 7 alike, so typing 7 finds both. An
+ * empty field also finds null.
+ */
+function valuesFor(typed: string): string[] {
   const parsed: unknown = typed === "" ? null : JSON.parse(compactJson(typed) ?? "{}");
-  const isOther = parsed === null || typeof parsed === "boolean" || Number.isFinite(parsed);
-  return isOther ? [typed, parsed] : [typed];
+  const asString = JSON.stringify(typed);
+  // The API takes a long integer only as a float.
+  if (typeof parsed === "number" && Number.isFinite(parsed)) return [asString, parsed.toExponential()];
+  return parsed === null || typeof parsed === "boolean" ? [asString, `${parsed}`] : [asString];
 }
 
 function queryOf({ by, values }: Search): Record<string, string> {
   const [first] = values;
   if (first === undefined) return {};
   if (by === "") return { from: first, to: `${first}\0` };
-  return { index: by, equals: JSON.stringify(values.map((typed) => ({ in: valuesFor(typed) }))) };
+  return { index: by, equals: `[${values.map((typed) => `{"in":[${valuesFor(typed)}]}`)}]` };
 }
 
 /** An index rounds a long integer, and so also finds its neighbours. This drops the records that lack its digits. */

@@ -5,6 +5,7 @@
  * @module
  */
 import { entriesOf, type Indexer } from "../collections/index_keys.ts";
+import { isLongInteger, jsonToken } from "../collections/json_numbers.ts";
 import type { Index } from "../collections/mod.ts";
 import { parseRecord } from "./parse.ts";
 import type { Store } from "../store.ts";
@@ -22,9 +23,6 @@ interface Collision {
 
 type StoredRecord = { readonly id: string; readonly value: Value };
 
-/** The strings and numbers of well-formed JSON. A reviver would recurse, and replicas differ in their stacks. */
-const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[-\d][-+.\deE]*/g;
-
 /** Whether the store reports a collision as one that {@link differInDigits} explains. */
 export function isRoundingCollision(store: Store, { index, records, id, holder }: Collision): boolean {
   if (!store.collections.hasVersion(longIntegersSince)) return false;
@@ -41,13 +39,12 @@ export function differInDigits(index: Indexer, one: StoredRecord, other: StoredR
 
 /** Returns a record's unique keys as if its long integers were strings; null if the index could not hold those. */
 function exactKeysOf(index: Indexer, { id, value }: StoredRecord): Set<string> | null {
-  const doc = typeof value === "string" ? parseRecord(value.replace(token, quoteIfLong), [index]) : null;
+  const doc = typeof value === "string" ? parseRecord(value.replace(jsonToken, quoteIfLong), [index]) : null;
   const entries = doc === null ? undefined : entriesOf([index], id, doc)[0];
   return entries === undefined ? null : new Set(entries.filter(({ isUnique }) => isUnique).map(({ key }) => key));
 }
 
 /** The NUL keeps the result apart from a record's own string of digits. */
 function quoteIfLong(text: string): string {
-  const isLong = text.length >= 16 && /^-?\d+$/.test(text) && !Number.isSafeInteger(Number(text));
-  return isLong ? `"\\u0000${text}"` : text;
+  return isLongInteger(text) ? `"\\u0000${text}"` : text;
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ClerkError, parseJson, parseObject } from "../../../kv/internal.ts";
+import { ClerkError, longIntegerProblem, parseJson, parseObject } from "../../../kv/internal.ts";
 import {
   Call,
   CollectionError,
@@ -47,7 +47,14 @@ export function fieldValueOf(word: string): FieldValue {
 /** A value that an index can hold may be written as JSON. Anything else is a string. */
 function valueOf(text: string): unknown {
   const value = parseJson(text);
+  if (typeof value === "number") checkNumbers(text);
   return value === null || ["string", "number", "boolean"].includes(typeof value) ? value : text;
+}
+
+/** Refuses JSON whose rounded numbers would select other records. */
+function checkNumbers(json: string): void {
+  const reason = longIntegerProblem(json);
+  if (reason !== null) throw new UsageError(`Cannot run the query: ${reason}`);
 }
 
 /** Opens the collection, and finds the index that the command line means. */
@@ -80,6 +87,7 @@ export async function queryOf(
   if (!Array.isArray(query.equals)) {
     throw new UsageError(`Cannot use that --equals: give a JSON array, as in '["red"]'`);
   }
+  for (const flag of ["equals", "where"]) checkNumbers(flags.text(flag) ?? "");
   const handle = await open(context, name, named ?? given.map(({ field }) => field));
   return { handle, query: isIndexed ? { ...query, ...indexFor(handle, named, given) } : query };
 }

@@ -68,6 +68,19 @@ Deno.test("http: a field with a comma does not hide the index of two fields", ()
     assertEquals(found, [["one"], ["two"]]);
   }));
 
+Deno.test("http: a long integer in equals is refused instead of finding its neighbours, unless it is a float", () =>
+  withApi({}, async (client, cluster) => {
+    const clerk = cluster.client();
+    await collection(clerk, "t", { indexes: { n: ["n"] } }).sync();
+    await clerk.put("t/a", '{"n":9007199254740992}');
+    const find = (equals: string) => client.send(`GET /v1/records/t?${new URLSearchParams({ index: "n", equals })}`);
+    const refused = await find("[9007199254740993]");
+    assertEquals(refused.status, 400);
+    const [advised] = /(?<=write )[\d.e+]+/.exec(refused.text) ?? [];
+    assertEquals((await find(`[${advised}]`)).json.entries.length, 1);
+    assertEquals((await find('["9007199254740993"]')).json.entries, []);
+  }));
+
 Deno.test("http: a bound that is too long for an id is called so", () =>
   withApi({}, async (client, cluster) => {
     await collection(cluster.client(), "t").sync();

@@ -44,6 +44,10 @@ slow.test("collections takes each part of a query, and refuses a wrong one", asy
     "team=red --index team,age --from 0": "1",
     "--index tags --from x --to y": "1,3",
     "--from 2 --to 4": "2,3",
+    "--from 2 --to 30000000000000000000": "2,3",
+    "team=red --index team,age --from 0 --to 9.007199254740992e+15": "1",
+    'team="9007199254740993"': "",
+    "team=a9007199254740993": "",
     '--where {"age":{"lt":30}}': "2,4",
   };
   for (const [query, ids] of Object.entries(expected)) assertEquals(await idsOf(clerk, `users ${query}`), ids, query);
@@ -62,6 +66,11 @@ slow.test("collections takes each part of a query, and refuses a wrong one", asy
     "--where age": "a JSON object",
     '--where {"age":{"above":1}}': 'the operator "above"',
     '--after {"age":1}': "after is no record",
+    "age=9007199254740993": "write 9.007199254740992e+15",
+    '--index team,age --equals ["red",{"in":[1,-9007199254740993]}]': "write -9.007199254740992e+15",
+    "team=red --index team,age --from 9007199254740993": "64-bit floats",
+    "team=red --index team,age --to 9007199254740993": "64-bit floats",
+    '--where {"age":{"lt":9007199254740993}}': "64-bit floats",
     "--format xml": "csv or jsonl",
     "--format csv --json": "--json",
   };
