@@ -246,9 +246,13 @@ async function compareSpeed(): Promise<void> {
   const best = new Map<string, Record<string, number>>();
   for (let round = 0; round < 3; round++) {
     for (const [at, { name, program }] of runtimes.entries()) {
-      const { text } = await run(program, "speed.js", `speed-${at}-${round}`, ...freePorts(3).map(String));
+      const { success, text } = await run(program, "speed.js", `speed-${at}-${round}`, ...freePorts(3).map(String));
+      if (!success) throw new Error(`Cannot measure the speed of ${name}:\n${text}`);
+      // On a busy machine, the nodes also log warnings.
+      const [result = "", ...logged] = text.split("\n");
+      for (const line of logged) console.log(`       ${name}: ${line}`);
       const rates = best.get(name) ?? {};
-      for (const [inFlight, puts] of Object.entries(JSON.parse(text))) {
+      for (const [inFlight, puts] of Object.entries(JSON.parse(result))) {
         rates[inFlight] = Math.max(rates[inFlight] ?? 0, Number(puts));
       }
       best.set(name, rates);
