@@ -69,11 +69,6 @@ const onBun: readonly Exception[] = [
     reason: "The tests create their input with node:v8, which has another format on Bun",
   },
   {
-    test: /the metadata names the endpoint/,
-    error: /application\/json;charset=utf-8/,
-    reason: "Bun's Response.json adds a charset",
-  },
-  {
     test: /memory limit: Bun has no heap limit/,
     error: /^AssertionError\n/,
     reason: "The test first expects the heap limit of V8",
