@@ -39,7 +39,12 @@ Deno.test("Express: 2,000 logins on three nodes all arrive logged in", async () 
     const name = `user${number}`;
     const login = await fetch(urlOf(number, `/login/${name}`), { method: "POST" });
     const headers = { cookie: login.headers.get("set-cookie")?.split(";")[0] ?? "" };
-    const userAt = async (instance: number) => await (await fetch(urlOf(instance, "/me"), { headers })).json();
+    const userAt = async (instance: number) => {
+      const response = await fetch(urlOf(instance, "/me"), { headers });
+      const body = await response.text();
+      assertEquals(response.status, 200, body);
+      return JSON.parse(body);
+    };
     if (await userAt(number) !== name) loggedOut.push(`${name}, after the headers`);
     // Another instance has another Clerk, so only the end of the response says that it can find the session.
     await login.text();
