@@ -119,6 +119,10 @@ export class ServerSurvey<Status extends Answer> {
     signal?.throwIfAborted();
     if (status === null) return null;
     intended.observe(address, status.server);
+    // The server may have begun to lead since its handshake, but only a new handshake can say which cluster it leads.
+    if (status.isLeader && status.server.clusterId === "") {
+      return { ...status, ...route, isLeader: false, leaderAddress: null };
+    }
     return { ...status, ...route };
   }
 
