@@ -18,5 +18,5 @@ export function longIntegerProblem(json: string): string | null {
   const long = json.match(jsonToken)?.find(isLongInteger);
   if (long === undefined) return null;
   return `numbers are compared as 64-bit floats, which cannot tell ${truncate(long, 40)} from its neighbours; ` +
-    `to match those too, write ${Number(long).toExponential()}`;
+    "to match those too, append .0 to it";
 }

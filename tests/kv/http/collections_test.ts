@@ -76,8 +76,10 @@ Deno.test("http: a long integer in equals is refused instead of finding its neig
     const find = (equals: string) => client.send(`GET /v1/records/t?${new URLSearchParams({ index: "n", equals })}`);
     const refused = await find("[9007199254740993]");
     assertEquals(refused.status, 400);
-    const [advised] = /(?<=write )[\d.e+]+/.exec(refused.text) ?? [];
-    assertEquals((await find(`[${advised}]`)).json.entries.length, 1);
+    const [suffix] = /(?<=append )\S+/.exec(refused.text) ?? [];
+    // The advice works in a URL that is typed by hand.
+    const advised = await client.send(`GET /v1/records/t?index=n&equals=[9007199254740993${suffix}]`);
+    assertEquals(advised.json.entries?.length, 1);
     assertEquals((await find('["9007199254740993"]')).json.entries, []);
   }));
 
