@@ -16,9 +16,10 @@ export function printable(message: string): string {
 }
 
 /**
- * Escapes the C1 controls, which `JSON.stringify` leaves alone although a terminal obeys them: U+009B acts like
- * `ESC [`. JSON keeps its meaning.
+ * Escapes what `JSON.stringify` leaves alone although a terminal obeys it: the C1 controls, of which U+009B acts like
+ * `ESC [`, and the bidirectional embeddings, overrides and isolates, which reorder the rest of the line. JSON keeps its
+ * meaning.
  */
-export function escapeC1(text: string): string {
-  return text.replace(/[\x80-\x9f]/g, (control) => `\\u00${control.charCodeAt(0).toString(16)}`);
+export function escapeUnicodeControls(text: string): string {
+  return text.replace(/[\x80-\x9f\u202a-\u202e\u2066-\u2069]/g, printable);
 }
