@@ -8,6 +8,7 @@ import { NotDoneError, type SubmitOptions, UnknownOutcomeError } from "../../../
 import type { LayersCluster } from "./cluster.ts";
 import { commandOf, type LayersContext } from "./machine.ts";
 import type { Program } from "./program.ts";
+import { power } from "./power.ts";
 
 export class Callers {
   answered = 0;
@@ -109,7 +110,7 @@ export class Callers {
   #drawOptions(): SubmitOptions {
     const { simulation, random } = this.#context;
     if (random.chance(0.8)) return {};
-    const timeoutMs = 1 + 500 * random.next() ** 3;
+    const timeoutMs = 1 + 500 * power(random.next(), 3);
     if (random.chance(0.5)) return { timeoutMs };
     const controller = new AbortController();
     simulation.clock.after(timeoutMs, () => controller.abort());

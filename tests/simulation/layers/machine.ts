@@ -10,6 +10,7 @@ import type { Counters } from "../reports/counters.ts";
 import { emptyState, type History, type State } from "./history.ts";
 import type { LayersPlan } from "./plan.ts";
 import { emptyFile, type StateFile } from "./state_file.ts";
+import { power } from "./power.ts";
 
 /** What the parts of a run share. */
 export interface LayersContext {
@@ -104,7 +105,7 @@ export class Machine {
     if (plan.queries === "exclusive") return this.#run("query", true, () => this.state);
     const state = this.view("query");
     const answer = (): State => this.#running === "restore" ? { ...state, hash: -1 } : state;
-    return sleep(this.#clock, 6_000 * random.next() ** 8).then(answer);
+    return sleep(this.#clock, 6_000 * power(random.next(), 8)).then(answer);
   }
 
   /** Like {@link snapshot}, but may wait before it copies the file. `finish` makes the result. */
