@@ -47,20 +47,20 @@ export async function introductionsOf(
     // The operator has given these addresses, and their answers determine the id.
     const destination = { address, clusterName: clusterNameOf(group), clusterId: "" };
     const unanswered = (reason: string, isOther = false): Introduction => ({ address, status: null, reason, isOther });
-    let version: number, origin: ServerCluster["origin"];
     try {
-      ({ version, origin } = (await connections.open(destination)).server);
+      let { server } = await connections.open(destination);
+      const reply = await connections.ask(destination, groupStatusRequest, timeoutMs);
+      if (reply === null) return unanswered(`${address} does not answer`);
+      const status = groupStatusFromReply(reply);
+      // A connection from before the server had a cluster does not know that cluster's predecessors.
+      if (server.clusterId !== status.clusterId) {
+        ({ server } = await connections.open({ ...destination, clusterId: status.clusterId }));
+      }
+      return { address, status, reason: "", isOther: false, version: server.version, origin: server.origin };
     } catch (error) {
+      if (error instanceof ShapeError) return unanswered(`${address} returned an invalid status: ${error.message}`);
       const reason = error instanceof Error ? error.message : String(error);
       return unanswered(reason, error instanceof RpcConnectError && error.kind === "refused");
-    }
-    const reply = await connections.ask(destination, groupStatusRequest, timeoutMs);
-    if (reply === null) return unanswered(`${address} does not answer`);
-    try {
-      return { address, status: groupStatusFromReply(reply), reason: "", isOther: false, version, origin };
-    } catch (error) {
-      if (!(error instanceof ShapeError)) throw error;
-      return unanswered(`${address} returned an invalid status: ${error.message}`);
     }
   }));
 }

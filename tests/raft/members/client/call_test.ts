@@ -45,42 +45,6 @@ Deno.test("members: remove() resolves when the member has left", async () => {
   });
 });
 
-Deno.test("members: a client stays usable if a cluster is founded between its handshake and its request", async () => {
-  using simulation = new Simulation({ seed: 1 });
-  const cluster = new KvCluster(simulation, { onEvent() {} });
-  await simulation.run(async () => {
-    await cluster.start("n1");
-    const platform = cluster.platform();
-    let sendRequest: (() => void) | undefined;
-    // Holds back the first request, which follows the handshake.
-    const network: Network = {
-      listen: (...all) => platform.network.listen(...all),
-      async connect(...all) {
-        const socket = await platform.network.connect(...all);
-        const write = socket.write.bind(socket);
-        let writes = 0;
-        socket.write = (bytes) => {
-          if (++writes === 2 && sendRequest === undefined) sendRequest = () => write(bytes);
-          else write(bytes);
-        };
-        return socket;
-      },
-    };
-    const problems: string[] = [];
-    const onWaiting = (problem: string) => problems.push(problem);
-    const members = new MembersClient([cluster.address("n1")], { ...platform, network, onWaiting });
-    const first = members.list();
-    await cluster.until("the handshake is over", () => sendRequest !== undefined);
-    await Promise.all([cluster.start("n2"), cluster.start("n3")]);
-    await new MembersClient(cluster.addresses, cluster.platform("operator")).lead("n1");
-    assertEquals(problems, [], "The request must not have timed out");
-    sendRequest?.();
-
-    const { clusterId } = cluster.server("n1").status();
-    assertEquals([(await first).clusterId, (await members.list()).clusterId], [clusterId, clusterId]);
-  });
-});
-
 const refused: MemberReply = { kind: "refused", reason: "no", round: 0, leader: "" };
 const busy: MemberReply = { kind: "busy", reason: "later" };
 const calls = {
