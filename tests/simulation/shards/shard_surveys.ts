@@ -81,6 +81,14 @@ export class ShardSurveys {
     const key = this.#clients.appendedKey;
     const group = owners[shardOf(key, owners.length)] ?? 0;
     const names = world.namesOf(group);
+    // A server that has lost its disk has no vote until it is promoted, and until then the group can spare no other.
+    const isJoining = (name: string): boolean => Boolean(world.server(name)?.status().notReady);
+    const untilReady = async (): Promise<void> => {
+      while (names.some(isJoining)) await simulation.sleep(25);
+    };
+    // The leader may first wait this long for the answer to a question that a fault has dropped.
+    const searchMs = 10_000;
+    if (names.some(isJoining)) await inOneStep(simulation, "an emptied server's promotion", untilReady(), searchMs);
     await using clerk = world.clerk();
     for (const follower of names.filter((name) => name !== world.leaderOf(group))) {
       const reconnect = world.cutOff([follower], names.filter((name) => name !== follower));
