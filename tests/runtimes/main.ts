@@ -77,6 +77,13 @@ const asUsers: Plugin = {
   setup: ({ onResolve }) => onResolve({ filter: /\/mod\.ts$/ }, () => ({ path: "@balsa/balsa", external: true })),
 };
 
+/** The node key is written to a file when its module loads. A page cannot do that, and runs no scenario that needs it. */
+const withoutKeyFile: Plugin = {
+  name: "without the key file",
+  setup: ({ onLoad }) =>
+    onLoad({ filter: /support[\\/]node_key\.ts$/ }, () => ({ contents: 'export const nodeKey = "";' })),
+};
+
 async function install(): Promise<void> {
   await buildPackage(`${work}/balsa.tgz`);
   await Deno.writeTextFile(`${work}/package.json`, JSON.stringify({ private: true, type: "module" }));
@@ -104,7 +111,12 @@ async function install(): Promise<void> {
     outdir: work,
     plugins: [asUsers],
   });
-  await build({ ...forBrowser, entryPoints: ["tests/runtimes/seeds.ts"], outfile: `${work}/seeds_in_a_page.js` });
+  await build({
+    ...forBrowser,
+    entryPoints: ["tests/runtimes/seeds.ts"],
+    outfile: `${work}/seeds_in_a_page.js`,
+    plugins: [withoutKeyFile, ...forBrowser.plugins ?? []],
+  });
 }
 
 /**
