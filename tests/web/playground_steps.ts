@@ -114,11 +114,14 @@ async function actInThePast(page: BrowserPage, site: string): Promise<void> {
   await page.click(`[data-node="${leader}"] .body`);
   await isRefused();
 
-  await until("a message to drag", async () => {
+  await until("the pointer on a message", async () => {
     await page.click("#forward");
-    return await pointOn(page, "#stage .message:not(.lost)") !== null;
+    // Until the next frame, the picture has the messages from before the step.
+    await page.frames();
+    const point = await pointOn(page, "#stage .message:not(.lost)");
+    if (point !== null) await page.pointAt(point);
+    return point !== null;
   });
-  await page.pointAt(await pointOn(page, "#stage .message:not(.lost)") ?? { x: 0, y: 0 });
   await page.whilePressed(() => page.pointAt({ x: 5, y: 5 }).then(() => page.frames()));
   await page.untilText("#refusal", /the past cannot be changed/);
 
