@@ -19,24 +19,7 @@ export interface UpgradeStep {
 }
 
 /** Applied in order. For example: `{ changelog: "Rename `wait` to `waitMs`", find: "wait:", replace: "waitMs:" }`. */
-export const upgradeSteps: readonly UpgradeStep[] = [
-  ...([
-    ['["ada", url]);', '["ada", url], { tx });'],
-    ["({ ...old, savedAt }));", "({ ...old, savedAt }), { tx });"],
-    ['equals: ["ada"] }) >= 4', 'equals: ["ada"], tx }) >= 4'],
-    ["await save(url, savedAt);", 'await bookmarks.insert({ owner: "ada", url, tags: ["ci"], savedAt }, { tx });'],
-    [/\(\) => (owners\.update\(job\.data, .*)\), \{ job \}/g, "(tx) => $1, { tx }), { job }"],
-  ] as const).map(([find, replace]) => ({
-    changelog: "Give `{ tx }` to each call",
-    files: "{docs/modelling.md,examples/bookmarks.ts}",
-    find,
-    replace,
-    neededBy: "docs/modelling_test.ts",
-  })),
-];
+export const upgradeSteps: readonly UpgradeStep[] = [];
 
 /** The names of the tests that run a passage which the last release's guides lack, by their file in `tests/`. */
-export const testsOfNewPassages: Readonly<Record<string, readonly RegExp[]>> = {
-  "docs/lost_token_long_test.ts": [/with the node key/],
-  "e2e/guides/sqlite_long_test.ts": [/the guide's statements/],
-};
+export const testsOfNewPassages: Readonly<Record<string, readonly RegExp[]>> = {};
