@@ -34,8 +34,7 @@ function events(): ReadableStream<string> {
     .pipeThrough(new TransformStream({ transform: (value, to) => to.enqueue(`data: ${JSON.stringify(value)}\n\n`) }));
 }
 
-const page = (): string =>
-  `<!doctype html><meta name="viewport" content="width=device-width"><title>Flags</title>
+const page = (): string => `<!doctype html><meta name="viewport" content="width=device-width"><title>Flags</title>
 <style>
   body { font: 18px system-ui; max-width: 30em; margin: 2em auto; }
   html { color-scheme: ${known.includes("dark mode") ? "dark" : "light"}; }

@@ -33,10 +33,10 @@ class Odd extends Error {
 
 Deno.test("@std/assert: each assertion passes where it should", async () => {
   assert(true);
-  assertEquals({ a: [1, { b: new Uint8Array([2]) }], c: undefined }, {
-    a: [1, { b: new Uint8Array([2]) }],
-    c: undefined,
-  });
+  assertEquals(
+    { a: [1, { b: new Uint8Array([2]) }], c: undefined },
+    { a: [1, { b: new Uint8Array([2]) }], c: undefined },
+  );
   assertEquals(new Map([["a", new Set([1])]]), new Map([["a", new Set([1])]]));
   assertEquals(NaN, NaN);
   assertNotEquals<unknown>({ a: undefined }, {});

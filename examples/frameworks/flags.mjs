@@ -17,9 +17,12 @@ export function isOn(name) {
 }
 
 // Not awaited, and without a timeout: the first read needs a majority, and the other instances may start much later.
-clerk.mirror({ prefix: "flags/" }, {
-  timeoutMs: Infinity,
-  onStale: (isStale) => console.warn(isStale ? "The flags are stale" : "The flags are current"),
-}).then((mirror) => flags = mirror, (error) => {
+clerk.mirror(
+  { prefix: "flags/" },
+  {
+    timeoutMs: Infinity,
+    onStale: (isStale) => console.warn(isStale ? "The flags are stale" : "The flags are current"),
+  },
+).then((mirror) => flags = mirror, (error) => {
   if (error.code !== "closed") throw error;
 });

@@ -16,10 +16,10 @@ import type { FoundAnswer } from "../operations/answers.ts";
 import type { Plan } from "../state/query/plan.ts";
 import { Backoff, sleep } from "../../raft/common/ports/clock.ts";
 
-const checkQuery = checkOf({ ...selectionKinds, ...pageKinds }, {
-  cursor: "give the last record of the previous page as after",
-  signal: "give it in the second argument",
-});
+const checkQuery = checkOf(
+  { ...selectionKinds, ...pageKinds },
+  { cursor: "give the last record of the previous page as after", signal: "give it in the second argument" },
+);
 const checkOptions = checkOf({ signal: "signal" });
 
 /** See `Collection.live`. */

@@ -88,16 +88,19 @@ export class EventBody {
 
   constructor(source: StreamSource) {
     this.#source = source;
-    this.readable = new ReadableStream<Uint8Array>({
-      start: (controller) => {
-        this.#controller = controller;
+    this.readable = new ReadableStream<Uint8Array>(
+      {
+        start: (controller) => {
+          this.#controller = controller;
+        },
+        pull: () => this.#pull(),
+        cancel: () => {
+          this.#controller = null;
+          source.stop.abort();
+        },
       },
-      pull: () => this.#pull(),
-      cancel: () => {
-        this.#controller = null;
-        source.stop.abort();
-      },
-    }, { highWaterMark: 0 });
+      { highWaterMark: 0 },
+    );
   }
 
   /** Starts the timer and listeners that end the stream. It is idempotent. */

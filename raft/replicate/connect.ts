@@ -51,10 +51,11 @@ export type ConnectOptions =
     readonly tracer?: Tracer | undefined;
   };
 
-const connectCheck = new OptionsCheck<ServiceClientOptions & ConnectOptions>(TypeError, {
-  ...serviceClientKinds,
-  tracer: "tracer",
-}, { ignored: platformNames });
+const connectCheck = new OptionsCheck<ServiceClientOptions & ConnectOptions>(
+  TypeError,
+  { ...serviceClientKinds, tracer: "tracer" },
+  { ignored: platformNames },
+);
 
 /**
  * A replicated state as seen from a process that is not a member. It has a node's calls, reads and jobs.

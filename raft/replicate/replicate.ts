@@ -282,16 +282,20 @@ export async function serveObject<State extends object, Commands>(
   machine: ObjectMachine<State>,
   options: ObjectOptions<State, Commands>,
 ): Promise<Replicated<State, Commands>> {
-  const service = await Service.open(machine, {
-    ...options,
-    machineKind: "program",
-    onStopped(error) {
-      const { id, onStopped, onEvent } = options;
-      // The default log omits the stack, and a custom platform has no default log.
-      if (error !== null && !onStopped && !onEvent) console.error(`Node ${id} has stopped:`, error);
-      return options.onStopped?.(error);
+  const service = await Service.open(
+    machine,
+    {
+      ...options,
+      machineKind: "program",
+      onStopped(error) {
+        const { id, onStopped, onEvent } = options;
+        // The default log omits the stack, and a custom platform has no default log.
+        if (error !== null && !onStopped && !onEvent) console.error(`Node ${id} has stopped:`, error);
+        return options.onStopped?.(error);
+      },
     },
-  }, { speculate, upgradeAfterMs: options.upgradeAfterMs });
+    { speculate, upgradeAfterMs: options.upgradeAfterMs },
+  );
   try {
     return serveOpened(machine, service, options);
   } catch (error) {

@@ -14,11 +14,11 @@ export interface BackupOptions {
 }
 
 /** The field types of the server option `backups`. They are checked at run time. */
-export const backupsKind: Kind = new OptionsCheck<BackupSchedule>(invalidNodeOption, {
-  directory: "string",
-  everyMs: "number",
-  keep: "number",
-}, { required: ["directory"] });
+export const backupsKind: Kind = new OptionsCheck<BackupSchedule>(
+  invalidNodeOption,
+  { directory: "string", everyMs: "number", keep: "number" },
+  { required: ["directory"] },
+);
 
 /** Throws a `NodeOptionsError` if the schedule is invalid. */
 export function validateSchedule({ directory, everyMs = 1_000, keep = 1 }: BackupSchedule): void {

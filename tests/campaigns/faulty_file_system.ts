@@ -73,9 +73,12 @@ export class FaultyFileSystem implements FileSystem {
       read: (offset, length) => this.#pass("read", name, () => file.read(offset, length)),
       write: (offset, bytes) =>
         // Half of the bytes are written before the error.
-        this.#pass("write", name, () =>
-          file.write(offset, bytes), () =>
-          file.write(offset, bytes.subarray(0, bytes.length >> 1))),
+        this.#pass(
+          "write",
+          name,
+          () => file.write(offset, bytes),
+          () => file.write(offset, bytes.subarray(0, bytes.length >> 1)),
+        ),
       truncate: (size) => this.#pass("truncate", name, () => file.truncate(size)),
       sync: () => this.#pass("sync", name, () => file.sync()),
       identity: () => this.#pass("identity", name, () => file.identity()),

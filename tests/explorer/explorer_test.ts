@@ -172,11 +172,14 @@ slow.test("explorer: a violation is reported with its shortest trace", async () 
   const result = explore(await mutated("vote-told-before-durable"), scenarioOf("votes"));
   const lines = describeResult(result).split("\n");
   assertEquals(result.trace.length, 9);
-  assertEquals([lines[1], lines[5], lines.at(-1)], [
-    "  1. a campaigns. It is candidate in term 2 and starts a write.",
-    "  5. c crashes and restarts. It is follower in term 1.",
-    "Now a and b have both led term 2.",
-  ]);
+  assertEquals(
+    [lines[1], lines[5], lines.at(-1)],
+    [
+      "  1. a campaigns. It is candidate in term 2 and starts a write.",
+      "  5. c crashes and restarts. It is follower in term 1.",
+      "Now a and b have both led term 2.",
+    ],
+  );
 });
 
 slow.test("explorer: what the core throws is a violation", async () => {

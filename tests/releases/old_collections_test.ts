@@ -60,10 +60,10 @@ class Scene {
     const { users, clerk } = this;
     assertEquals<unknown>((await users.list({ index: "byAge" })).records, expected);
     for (const user of expected) assertEquals<unknown>(await users.getBy("email", user.email), user);
-    assertEquals([await users.count(), await clerk.count({ prefix: "users@i/" })], [
-      expected.length,
-      2 * expected.length,
-    ]);
+    assertEquals(
+      [await users.count(), await clerk.count({ prefix: "users@i/" })],
+      [expected.length, 2 * expected.length],
+    );
   }
 
   async assertTaken(write: Promise<unknown>): Promise<void> {
@@ -121,11 +121,11 @@ test("its client reads and writes after the switch", 1, async (scene) => {
     await users.update("ada", setting({ email: bob.email }), { tx });
   });
   await users.sync();
-  await scene.assertUsers({ ...ada, email: bob.email }, { ...bob, email: ada.email }, {
-    id: "eve",
-    email: "new@x",
-    age: 8,
-  });
+  await scene.assertUsers(
+    { ...ada, email: bob.email },
+    { ...bob, email: ada.email },
+    { id: "eve", email: "new@x", age: 8 },
+  );
   assertEquals(await users.getBy("email", eve.email), null);
 });
 

@@ -276,8 +276,10 @@ async function compareSpeed(): Promise<void> {
 }
 
 async function compareSeeds(count: number): Promise<void> {
-  const program = (library: string, allowsScenarios: boolean): string =>
-    `const { traceHashes } = await import("${library}");
+  const program = (
+    library: string,
+    allowsScenarios: boolean,
+  ): string => `const { traceHashes } = await import("${library}");
     const hashes = JSON.stringify(await traceHashes(${count}, ${allowsScenarios}));`;
   const compare = (name: string, hashes: string, expected: readonly string[]): void => {
     const isSame = hashes === JSON.stringify(expected);

@@ -21,10 +21,10 @@ Deno.test("only a valid object or array of modest depth is formatted", () => {
 
 Deno.test("the members of an object keep their text", () => {
   const members = membersOf(' {"a": 12345678901234567890, "b,": {"c": [1, { }], "d": "}"}, "__proto__": [] }');
-  assertEquals([...members ?? []], [["a", "12345678901234567890"], ["b,", '{"c":[1,{}],"d":"}"}'], [
-    "__proto__",
-    "[]",
-  ]]);
+  assertEquals(
+    [...members ?? []],
+    [["a", "12345678901234567890"], ["b,", '{"c":[1,{}],"d":"}"}'], ["__proto__", "[]"]],
+  );
   assertEquals(["{}", "{ }", "[1]", "{"].map((text) => membersOf(text)?.size), [0, 0, undefined, undefined]);
 });
 

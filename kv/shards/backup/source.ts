@@ -57,13 +57,16 @@ export class BackupSource {
   ): Promise<ServedPort> {
     const { listen, advertise, tls, nodeKey, insecure, platform = realPlatform } = options;
     const identity = { id: "backup", clusterName: clusterNameOf(backupGroup), clusterId: idOf(this.#backup.info) };
-    return servePort<GroupRequest>({ ...identity, listen, advertise, tls, nodeKey, insecure, platform }, {
-      readRequest: readGroupRequest,
-      onRequest: (request, respond, { caller }) =>
-        void this.#answer(request, caller).then(respond, (error) => {
-          respond(refusalReply({ kind: "unavailable", message: `cannot read the backup: ${error.message}` }));
-        }),
-    });
+    return servePort<GroupRequest>(
+      { ...identity, listen, advertise, tls, nodeKey, insecure, platform },
+      {
+        readRequest: readGroupRequest,
+        onRequest: (request, respond, { caller }) =>
+          void this.#answer(request, caller).then(respond, (error) => {
+            respond(refusalReply({ kind: "unavailable", message: `cannot read the backup: ${error.message}` }));
+          }),
+      },
+    );
   }
 
   async #answer(request: GroupRequest, caller: Caller): Promise<CborValue | BodyWriter> {

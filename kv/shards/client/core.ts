@@ -277,14 +277,18 @@ export class ShardsCore extends ClientCore {
   #shard(number: number): Shard {
     let shard = this.#shards.get(number);
     if (shard === undefined) {
-      const calls = new StoreCalls([], {
-        ...this.#options,
-        routes: (purpose, user) => {
-          const route = new ShardRoute(this.#router, number, purpose, user);
-          if (purpose === "calls") this.#spanning.routes.set(number, route);
-          return route;
+      const calls = new StoreCalls(
+        [],
+        {
+          ...this.#options,
+          routes: (purpose, user) => {
+            const route = new ShardRoute(this.#router, number, purpose, user);
+            if (purpose === "calls") this.#spanning.routes.set(number, route);
+            return route;
+          },
         },
-      }, { number, order: this.order });
+        { number, order: this.order },
+      );
       shard = { calls, core: storeCoreOf(calls) };
       this.#shards.set(number, shard);
       if (this.#isClosed) void calls.close();

@@ -46,10 +46,11 @@ export interface ReplicatedCallOptions extends ServiceCallOptions {
   readonly idempotencyKey?: string | null | undefined;
 }
 
-const callCheck = new OptionsCheck<ReplicatedCallOptions>(invalidCall, {
-  idempotencyKey: "unchecked",
-  ...serviceCallKinds,
-}, { ignored: ["consistency"] });
+const callCheck = new OptionsCheck<ReplicatedCallOptions>(
+  invalidCall,
+  { idempotencyKey: "unchecked", ...serviceCallKinds },
+  { ignored: ["consistency"] },
+);
 
 /** A command as callers see it. Per-call options can follow the argument. */
 export type ReplicatedCall<Argument extends readonly unknown[], Result> = [] extends Argument
@@ -90,11 +91,14 @@ export function callsOf<Commands>(execute: Execute, tracing: TracingOptions = {}
   const call: typeof untraced = tracing.tracer
     ? (name, ...rest) => inSpan(tracing, name, () => untraced(name, ...rest))
     : untraced;
-  return new Proxy({}, {
-    // "then" is not a command, because `await` would otherwise treat this object as a promise.
-    get: (_, name) =>
-      typeof name === "string" && name !== "then"
-        ? (argument: unknown, options: ReplicatedCallOptions = {}) => call(name, argument, options)
-        : undefined,
-  }) as ReplicatedCalls<Commands>;
+  return new Proxy(
+    {},
+    {
+      // "then" is not a command, because `await` would otherwise treat this object as a promise.
+      get: (_, name) =>
+        typeof name === "string" && name !== "then"
+          ? (argument: unknown, options: ReplicatedCallOptions = {}) => call(name, argument, options)
+          : undefined,
+    },
+  ) as ReplicatedCalls<Commands>;
 }

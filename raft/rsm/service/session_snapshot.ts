@@ -41,15 +41,18 @@ const thresholds = defineThresholds("sessionSnapshot", {
   frameBytes: { normal: 32 * 1024, tiny: 8 },
 });
 
-const headLayout = struct({
-  magic: text,
-  version: unsigned,
-  sequence: integer("the sequence number"),
-  clusterTimeMs: unsigned,
-  count: integer("the number of sessions"),
-  tokens: optional(tokensLayout),
-  lastId: optional(unsigned, 0),
-}, { isExtensible: true });
+const headLayout = struct(
+  {
+    magic: text,
+    version: unsigned,
+    sequence: integer("the sequence number"),
+    clusterTimeMs: unsigned,
+    count: integer("the number of sessions"),
+    tokens: optional(tokensLayout),
+    lastId: optional(unsigned, 0),
+  },
+  { isExtensible: true },
+);
 
 /** Returns the first frame of a snapshot. */
 export function headFrame(head: SnapshotHead): Uint8Array {

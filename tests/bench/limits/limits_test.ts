@@ -21,9 +21,14 @@ Deno.test("bench:limits: a failed check, an election, a silent node, a failed ca
     pauseMs: 1,
     peakMebibytes: 1,
   };
-  const changes: Partial<Outcome>[] = [{}, { hasPassed: false }, { elections: 1 }, { elections: NaN }, {
-    failedCalls: 1,
-  }, { lock: "lost" }];
+  const changes: Partial<Outcome>[] = [
+    {},
+    { hasPassed: false },
+    { elections: 1 },
+    { elections: NaN },
+    { failedCalls: 1 },
+    { lock: "lost" },
+  ];
   const verdicts = (mayStarveOthers: boolean) =>
     changes.map((change) => verdictOf({ ...calm, ...change }, { mayStarveOthers }));
   assertEquals(verdicts(false), ["holds", "FAILS", "FAILS", "FAILS", "FAILS", "FAILS"]);

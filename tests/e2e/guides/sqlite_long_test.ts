@@ -258,8 +258,9 @@ Deno.test("example sqlite", async (test) => {
   });
 
   await test.step("times are the cluster's, and have SQLite's types", async () => {
-    const sql = (now) =>
-      `SELECT quote(unixepoch(${now})) AS a, quote(julianday(${now})) AS b, datetime(${now}, 'utc', '+1 day') AS c,
+    const sql = (
+      now,
+    ) => `SELECT quote(unixepoch(${now})) AS a, quote(julianday(${now})) AS b, datetime(${now}, 'utc', '+1 day') AS c,
         timediff(${now}, '2020-01-01') AS d, date(2460000) AS e, date(NULL) AS f, strftime('%f', ${now}) AS g`;
     const implicit = `strftime('%Y-%m-%dT%H:%M:%fZ') AS now, CURRENT_DATE || ' ' || CURRENT_TIME AS parts,
       CURRENT_TIMESTAMP AS stamp, unixepoch('subsec') AS seconds, time(x'6e6f77', 'subsec') AS time`;

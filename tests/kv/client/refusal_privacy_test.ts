@@ -51,11 +51,10 @@ async function checkWrites(clerk, { id, prefix, mayRead }: typeof callers[0]): P
   // A token for only some records cannot use the collection.
   if (prefix !== null && prefix.length > `${name}/`.length) return;
   const error = await assertRejects(() => collection(clerk, name, declaration).put({ id, ...twin }), CollectionError);
-  assertEquals([error.code, error.holder, error.message.includes(holder)], [
-    "taken",
-    mayRead ? holder : undefined,
-    mayRead,
-  ]);
+  assertEquals(
+    [error.code, error.holder, error.message.includes(holder)],
+    ["taken", mayRead ? holder : undefined, mayRead],
+  );
 }
 
 Deno.test("taken names the other record only to a token that may read it, also over HTTP", () =>

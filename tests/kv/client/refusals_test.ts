@@ -36,12 +36,15 @@ for (const isSharded of [false, true]) {
     const { promise, resolve } = Promise.withResolvers<InternalClerkError>();
     world.work((job) => job.complete(twin).catch(resolve), { attempts: 1 });
     const { message, refused } = await promise;
-    assertEquals([message.includes(taken), refused], [true, {
-      code: "taken",
-      position: 1,
-      label: "email",
-      holder: "ada",
-    }]);
+    assertEquals(
+      [message.includes(taken), refused],
+      [true, {
+        code: "taken",
+        position: 1,
+        label: "email",
+        holder: "ada",
+      }],
+    );
   });
 
   test("deletePrefix counts records whose entries end a batch early", async (world) => {

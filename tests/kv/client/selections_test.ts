@@ -20,9 +20,13 @@ const reads: Record<string, (clerk: Client, selection: never) => Promise<unknown
   mirror: (clerk, it) => clerk.mirror(it),
 };
 
-const lostSelections = [{ prefix: undefined }, { prefix: null }, { cursor: "a/1" }, { cursor: null }, {
-  to: undefined,
-}];
+const lostSelections = [
+  { prefix: undefined },
+  { prefix: null },
+  { cursor: "a/1" },
+  { cursor: null },
+  { to: undefined },
+];
 
 async function assertInvalid(call: () => Promise<unknown>, words: string, what?: string): Promise<void> {
   assertEquals((await assertRejects(call, ClerkError, words, what)).code, "invalid", what);

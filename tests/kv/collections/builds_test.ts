@@ -128,12 +128,10 @@ test(
     const old = collection(clerk, name);
     for (const id of "abc") await old.insert({ id, email: "same", team: "red" });
     const { code, index, message } = await errorOf(users.sync());
-    assertEquals([code, index, await indexesOf(clerk), await entriesOf(clerk)], [
-      "unbuildable",
-      "email",
-      ["team,n"],
-      3,
-    ]);
+    assertEquals(
+      [code, index, await indexesOf(clerk), await entriesOf(clerk)],
+      ["unbuildable", "email", ["team,n"], 3],
+    );
     assertMatch(
       message,
       /"email": "{q}\/users\/b" has the same email as "{q}\/users\/a". Delete the record, or correct/,

@@ -11,9 +11,14 @@ test("another query's cursor is refused", async (_, { clerk }) => {
   const query = { index: "byTime", equals: ["open"] };
   const { cursor } = await issues.list({ ...query, limit: 2 });
 
-  const changes = [{ index: "bySize" }, { equals: ["closed"] }, { equals: [] }, { from: 1 }, { to: 999 }, {
-    reverse: true,
-  }];
+  const changes = [
+    { index: "bySize" },
+    { equals: ["closed"] },
+    { equals: [] },
+    { from: 1 },
+    { to: 999 },
+    { reverse: true },
+  ];
   const calls = [
     ...changes.map((change) => () => issues.list({ ...query, ...change, cursor })),
     () => issues.list({ cursor }),

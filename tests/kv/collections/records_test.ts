@@ -174,10 +174,10 @@ test("fields with the names of an object's own members are data", async (_, { cl
   const things = collection(clerk, name, { indexes: { a: ["constructor"], b: ["__proto__.x"] } });
   const { id } = await things.insert(JSON.parse('{ "constructor": "c", "__proto__": { "x": 1 }, "then": 1 }'));
   await things.update(id, (old) => ({ ...old, n: 1 }));
-  assertEquals([await things.count({ index: "a", equals: ["c"] }), await things.count({ index: "b", equals: [1] })], [
-    1,
-    1,
-  ]);
+  assertEquals(
+    [await things.count({ index: "a", equals: ["c"] }), await things.count({ index: "b", equals: [1] })],
+    [1, 1],
+  );
 });
 
 test("bad input is refused in the user's terms, and writes nothing", async (users, { clerk }) => {
@@ -213,11 +213,10 @@ test("bad input is refused in the user's terms, and writes nothing", async (user
     assertMatch(message, pattern);
   }
   assertEquals((await clerk.range({ prefix: name })).entries, before.entries);
-  assertEquals([await users.get(""), await users.get("x".repeat(5_000)), await users.get("\ud83d")], [
-    null,
-    null,
-    null,
-  ]);
+  assertEquals(
+    [await users.get(""), await users.get("x".repeat(5_000)), await users.get("\ud83d")],
+    [null, null, null],
+  );
 });
 
 test("a wrong declaration is refused at once", (_, { clerk }) => {

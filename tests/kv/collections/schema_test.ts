@@ -94,10 +94,10 @@ Deno.test("schemas: a rule for the id applies, and a strict schema needs none", 
   assertRefused(() => inserted(mapping(({ id }) => ({ id: id?.toUpperCase() })), {}), "id: the schema would change it");
 
   const strict = schemaOf((value) => only("n")(value) ? rejection(only("n")(value)) : { value });
-  assertEquals([inserted(strict, { n: 1 }), updated(strict, { id: "a", n: 1 }, (old) => old).n], [
-    { id: "a", n: 1 },
-    1,
-  ]);
+  assertEquals(
+    [inserted(strict, { n: 1 }), updated(strict, { id: "a", n: 1 }, (old) => old).n],
+    [{ id: "a", n: 1 }, 1],
+  );
   assertRefused(() => inserted(strict, { m: 1 }), "m: is wrong");
 });
 

@@ -11,10 +11,10 @@ function withExpiringKey(version: number) {
   machine.usesVersion(version);
   let sequence = 0;
   const put = (key: string, ttlMs: number) =>
-    machine.apply({ kind: "putWithTtl", key, value: "v", ttlMs }, {
-      sequence: ++sequence,
-      clusterTimeMs: clock.wallMs(),
-    });
+    machine.apply(
+      { kind: "putWithTtl", key, value: "v", ttlMs },
+      { sequence: ++sequence, clusterTimeMs: clock.wallMs() },
+    );
   put("brief", 100);
   put("lasting", 60_000);
   return { clock, machine, preflight: machine.preflight!, put };

@@ -216,8 +216,8 @@ slow(test)("nodes of 0.16.0 refuse it alone, and an upgraded leader answers", {
   await cluster.start(old, { release });
   await using next = cluster.client("next", {}, [cluster.address(old)]);
   await next.get("stopped");
-  assertEquals([await itemsOf(next).count(even), await itemsOf(next).count({ ...even, consistency: "stale" })], [
-    50,
-    50,
-  ]);
+  assertEquals(
+    [await itemsOf(next).count(even), await itemsOf(next).count({ ...even, consistency: "stale" })],
+    [50, 50],
+  );
 });

@@ -189,11 +189,11 @@ for (const [bytes, atOnce] of [[100, 10], [2 ** 20, 4]] as const) {
     for (const name of keysOf(10)) {
       const poll = { query, waitMs: 5_000, respond: () => void answered.push(name), hold: () => {} };
       // Changes are sent without waiting for the read.
-      sets.handle(poll, { isOpen: true }, {
-        authorize: () => null,
-        read: () => {},
-        refusal: () => ({ kind: "unavailable", message: "unused" }),
-      });
+      sets.handle(
+        poll,
+        { isOpen: true },
+        { authorize: () => null, read: () => {}, refusal: () => ({ kind: "unavailable", message: "unused" }) },
+      );
     }
     history.begin(1);
     history.changed("a", { value: "v".repeat(bytes), version: 1, bytes, hash: 0 });

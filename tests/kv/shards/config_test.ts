@@ -136,11 +136,10 @@ Deno.test("configurations: group numbers are not reused, and a group that was gi
   // A group can be given up (declared permanently lost) even after it has left. The last remaining group cannot be
   // given up, because no group could take its shards.
   assertEquals(changed(giveUp(left, 1)).known[1]?.givenUpAt, 3);
-  assertEquals([giveUp(lost, 1).kind, giveUp(lost, 2).kind, giveUp(lost, 3).kind], [
-    "unchanged",
-    "noGroups",
-    "unknownGroup",
-  ]);
+  assertEquals(
+    [giveUp(lost, 1).kind, giveUp(lost, 2).kind, giveUp(lost, 3).kind],
+    ["unchanged", "noGroups", "unknownGroup"],
+  );
 });
 
 Deno.test("configurations: keys are distributed over all shards, deterministically", () => {

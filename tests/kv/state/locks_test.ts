@@ -68,11 +68,10 @@ Deno.test("LockTable: sweeping expired locks has no visible effect", () => {
 Deno.test("LockTable: a grant skips expired waiters, keeps the waiter's expiry, and is never overtaken", () => {
   const locks = new LockTable();
   locks.acquire("a", 1000, 1, 0);
-  assertEquals([locks.enqueue("a", 500, 2, 0), locks.enqueue("a", 2000, 3, 0), locks.enqueue("a", 2000, 4, 0)], [
-    2,
-    3,
-    4,
-  ]);
+  assertEquals(
+    [locks.enqueue("a", 500, 2, 0), locks.enqueue("a", 2000, 3, 0), locks.enqueue("a", 2000, 4, 0)],
+    [2, 3, 4],
+  );
   assertEquals([locks.grant("a", 5, 999), locks.renewWaiter("a", 2, 6, 999)], [0, notHeld]);
   assertEquals(locks.acquire("a", 100, 7, 1000), { kind: "lockHeld", remainingMs: 1000 });
   assertEquals([...locks.grantable(1000)], ["a"]);

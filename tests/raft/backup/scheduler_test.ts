@@ -42,18 +42,21 @@ async function checkOn(
       return { cancel(): void {} };
     },
   };
-  const scheduler = new Scheduler({ directory, everyMs: dayMs, keep }, {
-    name: "n1",
-    clock,
-    random: realRandom,
-    emit: (_event, message) => message.includes("The next attempt") && checked.reject(new Error(message)),
-    metrics: undefined,
-    clusterId: () => "c",
-    save(path) {
-      saved.push(...left.slice(0, 1));
-      return saveFile(path, () => Promise.resolve(emptyState("c")), {});
+  const scheduler = new Scheduler(
+    { directory, everyMs: dayMs, keep },
+    {
+      name: "n1",
+      clock,
+      random: realRandom,
+      emit: (_event, message) => message.includes("The next attempt") && checked.reject(new Error(message)),
+      metrics: undefined,
+      clusterId: () => "c",
+      save(path) {
+        saved.push(...left.slice(0, 1));
+        return saveFile(path, () => Promise.resolve(emptyState("c")), {});
+      },
     },
-  });
+  );
   await checked.promise.finally(() => scheduler.close());
   return saved;
 }
@@ -128,18 +131,21 @@ for (const { who, state, voters, waits } of closings) {
     const clock = new ManualClock();
     const events: string[] = [];
     const saving = Promise.withResolvers<void>();
-    const scheduler = new Scheduler({ directory: folder.path }, {
-      name: "n1",
-      clock,
-      random: realRandom,
-      emit: (event) => events.push(event),
-      metrics: undefined,
-      clusterId: () => "c",
-      save(_path, { signal }) {
-        saving.resolve();
-        return sleep(clock, dayMs, signal);
+    const scheduler = new Scheduler(
+      { directory: folder.path },
+      {
+        name: "n1",
+        clock,
+        random: realRandom,
+        emit: (event) => events.push(event),
+        metrics: undefined,
+        clusterId: () => "c",
+        save(_path, { signal }) {
+          saving.resolve();
+          return sleep(clock, dayMs, signal);
+        },
       },
-    });
+    );
     await saving.promise;
     const configuration = { ...emptyConfiguration, voters };
     const finishing = scheduler.finish({ state, configuration }).then(() => events.push("finished"));
@@ -160,15 +166,18 @@ Deno.test("a close that times out after the save warns only about the old backup
   const clock = new ManualClock();
   clock.wallOffsetMs = Date.UTC(2030, 0, today) - clock.wallMs();
   const warnings: string[] = [];
-  const scheduler = new Scheduler({ directory: folder.path, everyMs: dayMs, keep: 2 }, {
-    name: "n1",
-    clock,
-    random: realRandom,
-    emit: (event, message) => event === "backupSaved" ? clock.advanceNow(5_000) : warnings.push(message),
-    metrics: undefined,
-    clusterId: () => "c",
-    save: (path) => saveFile(path, () => Promise.resolve(emptyState("c")), {}),
-  });
+  const scheduler = new Scheduler(
+    { directory: folder.path, everyMs: dayMs, keep: 2 },
+    {
+      name: "n1",
+      clock,
+      random: realRandom,
+      emit: (event, message) => event === "backupSaved" ? clock.advanceNow(5_000) : warnings.push(message),
+      metrics: undefined,
+      clusterId: () => "c",
+      save: (path) => saveFile(path, () => Promise.resolve(emptyState("c")), {}),
+    },
+  );
   await scheduler.finish({ state: "running", configuration: { ...emptyConfiguration, voters: ["n1"] } });
   await scheduler.close();
   // A later run waits for the abandoned check, so that no file is open when the test ends.

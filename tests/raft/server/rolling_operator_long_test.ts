@@ -33,15 +33,19 @@ const rollouts = [
 /** Three nodes of each kind, one at each site. */
 class Fleet extends SimulatedCluster<KvServer | ShardServer, { kind: Kind }, null, unknown> {
   constructor(simulation: Simulation) {
-    super(simulation, {
-      start({ kind, ...node }) {
-        const options = { ...node, insecure: true, upgradeAfterMs: 0 };
-        return kind === "group"
-          ? ShardServer.start({ ...options, group: 1, controllers: addressesOf("controller") })
-          : KvServer.start({ ...options, clusterName: kind === "store" ? "balsa" : controllerClusterName });
+    super(
+      simulation,
+      {
+        start({ kind, ...node }) {
+          const options = { ...node, insecure: true, upgradeAfterMs: 0 };
+          return kind === "group"
+            ? ShardServer.start({ ...options, group: 1, controllers: addressesOf("controller") })
+            : KvServer.start({ ...options, clusterName: kind === "store" ? "balsa" : controllerClusterName });
+        },
+        connect: () => null,
       },
-      connect: () => null,
-    }, { size: 0 });
+      { size: 0 },
+    );
   }
 
   async startNode(kind: Kind, id: string, { version, dataDir }: typeof rollouts[number]): Promise<void> {

@@ -28,17 +28,20 @@ if (import.meta.main) {
   const crashes = together.reduce((sum, tally) => sum + tally.crashes, 0);
   const appends = together.reduce((sum, tally) => sum + tally.appends, 0);
   const violations = [...directory.violations, ...together.flatMap((tally) => tally.violations)];
-  printTable(["crash", "points", "states", "violations"], [
+  printTable(
+    ["crash", "points", "states", "violations"],
     [
-      "one node, at each I/O operation",
-      directory.points,
-      directory.states - directory.again,
-      directory.violations.length,
+      [
+        "one node, at each I/O operation",
+        directory.points,
+        directory.states - directory.again,
+        directory.violations.length,
+      ],
+      ["  and once more in the recovery", "", directory.again, ""],
+      ["all nodes at once", "", crashes, violations.length - directory.violations.length],
+      ["all", "", directory.states + crashes, violations.length],
     ],
-    ["  and once more in the recovery", "", directory.again, ""],
-    ["all nodes at once", "", crashes, violations.length - directory.violations.length],
-    ["all", "", directory.states + crashes, violations.length],
-  ]);
+  );
   for (const violation of violations) console.log(`VIOLATION ${violation}`);
   console.log(
     `${directory.states + crashes} crash states (${appends} appends acknowledged between whole-cluster crashes) in ` +

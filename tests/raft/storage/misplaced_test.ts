@@ -66,10 +66,10 @@ Deno.test("a log from another directory is refused, even without a sync marker",
   const own = await history("one");
   const fileSystem = new CrashFileSystem();
   await (await openTiny(fileSystem, { newMemberId: "n1#other" }))[Symbol.asyncDispose]();
-  const files = new Map([["meta", own.get("meta") ?? noBytes], [
-    firstLog,
-    fileSystem.snapshot().get(firstLog) ?? noBytes,
-  ]]);
+  const files = new Map([
+    ["meta", own.get("meta") ?? noBytes],
+    [firstLog, fileSystem.snapshot().get(firstLog) ?? noBytes],
+  ]);
   assert((await refusal(files)).message.includes("written for another directory"));
 });
 

@@ -76,11 +76,11 @@ Deno.test("stepped sync: a backup is synced while it is written, and after its l
     return Promise.resolve(length);
   };
   const chunks = inChunks(new Uint8Array(5 * mebibyte), mebibyte);
-  await writeDurably({ write, sync: () => Promise.resolve(steps.push(0)) }, {
-    clusterName: "c",
-    clusterId: "1",
-    chunks,
-  }, stillClock);
+  await writeDurably(
+    { write, sync: () => Promise.resolve(steps.push(0)) },
+    { clusterName: "c", clusterId: "1", chunks },
+    stillClock,
+  );
   assertEquals(steps.map((bytes) => Math.floor(bytes / mebibyte)), [2, 2, 1, 0]);
   assertEquals(steps.at(-1), 0);
 });

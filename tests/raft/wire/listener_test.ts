@@ -84,10 +84,13 @@ Deno.test("listener: if all clients have requests in flight, a new client is ref
   greet({});
   const last = greet({}).socket;
   const { reply, socket } = greet({});
-  assertEquals([reply.errorCode, reply.message], [
-    "tooManyConnections",
-    "the node has reached the limit of 2 client connections: all are in use; raise the node's --max-connections",
-  ]);
+  assertEquals(
+    [reply.errorCode, reply.message],
+    [
+      "tooManyConnections",
+      "the node has reached the limit of 2 client connections: all are in use; raise the node's --max-connections",
+    ],
+  );
   assertEquals([socket.closeReason, socket.isFlushed], [reply.message, true]);
   last.hangUp();
   await microtasks();
@@ -241,11 +244,14 @@ Deno.test("listener: a client or peer that announces an older version is refused
   const version = minWireVersion - 1;
   for (const hello of [{}, peer]) {
     const { errorCode, message } = greet({ ...hello, version }).reply;
-    assertEquals([errorCode, message], [
-      "version",
-      `it speaks version ${version} of Balsa's protocol, but this node requires ${minWireVersion} or later; ` +
-      "upgrade it to this node's release",
-    ]);
+    assertEquals(
+      [errorCode, message],
+      [
+        "version",
+        `it speaks version ${version} of Balsa's protocol, but this node requires ${minWireVersion} or later; ` +
+        "upgrade it to this node's release",
+      ],
+    );
   }
   listener.close();
 });

@@ -17,10 +17,11 @@ export const wideValue = "漢".padEnd(600_000, "a");
 export const declared = { unique: { email: ["email"] } } as const;
 
 /** The runs of the nodes, in order. */
-const runs = [{ stage: "snapshot", version: 11 }, { stage: "log", version: 11 }, {
-  stage: "log",
-  version: 12,
-}] as const;
+const runs = [
+  { stage: "snapshot", version: 11 },
+  { stage: "log", version: 11 },
+  { stage: "log", version: 12 },
+] as const;
 
 /** Writes a record with each version. Each also logs a put of {@link wideValue}, which only version 12 accepts. */
 export async function writeCompactSwitch(

@@ -18,10 +18,12 @@ export async function keyedWrites(clerk: Clerk, stage: Stage): Promise<string> {
     await clerk.expire(key, null, keyed("persist")),
     await clerk.putIfVersion(key, "", 0, keyed("failure")),
     await clerk.txn({
-      then: [{ kind: "put", key: `${key}/b`, bytes: "ff" }, { kind: "expire", key, ttlMs }, { kind: "get", key }, {
-        kind: "range",
-        prefix: key,
-      }],
+      then: [
+        { kind: "put", key: `${key}/b`, bytes: "ff" },
+        { kind: "expire", key, ttlMs },
+        { kind: "get", key },
+        { kind: "range", prefix: key },
+      ],
     }, keyed("txn")),
     await clerk.deletePrefix(`${key}/`, keyed("deletePrefix")),
     await clerk.get(key),

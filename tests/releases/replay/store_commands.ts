@@ -187,10 +187,13 @@ export class StoreCommands {
 
   #comparison(): Comparison {
     const { name, token } = this.#recent(this.#issued.locks);
-    return this.#oneOf<Comparison>([
-      () => ({ kind: "version", key: this.#key(), version: this.#random.integer(2) }),
-      () => ({ kind: "value", key: this.#key(), value: this.#value() }),
-    ], [() => ({ kind: "lock", lock: name, token })]);
+    return this.#oneOf<Comparison>(
+      [
+        () => ({ kind: "version", key: this.#key(), version: this.#random.integer(2) }),
+        () => ({ kind: "value", key: this.#key(), value: this.#value() }),
+      ],
+      [() => ({ kind: "lock", lock: name, token })],
+    );
   }
 
   #operation(): Operation {

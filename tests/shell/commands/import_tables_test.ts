@@ -258,9 +258,14 @@ class Writer {
         ? cells.map((cell) => cell.padEnd(12)).join(`${separator} `)
         : cells.join(padding === "space" ? `${separator} ` : separator)
     );
-    const above = this.pick([], [], ["Shop", ""], [hasHeader ? `Shop${separator}` : "Shop", separator], ["# Monday"], [
-      separator,
-    ]);
+    const above = this.pick(
+      [],
+      [],
+      ["Shop", ""],
+      [hasHeader ? `Shop${separator}` : "Shop", separator],
+      ["# Monday"],
+      [separator],
+    );
     const empty = (): string[] => this.pick([], [], [], [], [""], [separator]);
     return this.#file([...above, ...lines.flatMap((line) => [line, ...empty()])]);
   }

@@ -136,12 +136,10 @@ Deno.test("in CSV, what a spreadsheet would run stays text, and the flags for an
     { id: "c", "=sum": "'plain" },
   ];
   const csv = surveyed(...records);
-  assertEquals([csv.header(), ...records.map((record) => csv.row(fields(record)))], [
-    "id,'=sum,a b,some",
-    `'-a,'=1+1,-5,"""x"""`,
-    `b,"''@a,b",2,`,
-    "c,'plain,,",
-  ]);
+  assertEquals(
+    [csv.header(), ...records.map((record) => csv.row(fields(record)))],
+    ["id,'=sum,a b,some", `'-a,'=1+1,-5,"""x"""`, `b,"''@a,b",2,`, "c,'plain,,"],
+  );
   assertEquals(csv.importFlags(), ["--numbers 3", "--json-columns some", "--unescape-formulas"]);
   assertEquals(surveyed({ id: "a", "two\nlines": "" }).importFlags(), ["--header 1 --separator ,"]);
 });

@@ -20,12 +20,10 @@ Deno.test("upgrade: status names the next step, and finish reports the version",
   assertEquals(await lastLine([8, 7, null]), `${pending} For version 8: upgrade n2, start or remove n3.`);
   assertEquals(await lastLine([8], { isManual: true }), `${pending} To switch to version 8, run: balsa upgrade finish`);
   assertEquals(await lastLine([8], { remainingMs: 3_719_000 }), `${pending} It switches to version 8 in 1 h 1 min.`);
-  const far = [{ name: "n1", address: "a:1", version: 8 }, {
-    name: "n2",
-    address: "a:2",
-    version: null,
-    isOutOfReach: true,
-  }] as const;
+  const far = [
+    { name: "n1", address: "a:1", version: 8 },
+    { name: "n2", address: "a:2", version: null, isOutOfReach: true },
+  ] as const;
   assertEquals(await lastLine([], { members: far, remainingMs: 5_000 }), `${pending} It switches to version 8 in 5 s.`);
   assertStringIncludes(output.results.at(-1) ?? "", "n2 answers the leader, but cannot be reached from here");
   assertEquals(await runner.run("upgrade finish"), 0);

@@ -67,8 +67,8 @@ Deno.test("spawnDeno: quiet processes leave threads for file I/O", { ignore: !pi
 slow.test("spawnDeno: a process prints no colours, although its parent has FORCE_COLOR", async () => {
   const parent = `import { spawnDeno } from "${import.meta.resolve("../../../shell/process/piped_process.ts")}";
     for await (const bytes of spawnDeno(${
-    JSON.stringify(run("console.log(1)"))
-  }).stdout) Deno.stdout.writeSync(bytes);`;
+      JSON.stringify(run("console.log(1)"))
+    }).stdout) Deno.stdout.writeSync(bytes);`;
   const options = { args: ["eval", "--no-config", parent], env: { FORCE_COLOR: "1" } };
   const { stdout } = await new Deno.Command(Deno.execPath(), options).output();
   assertEquals(new TextDecoder().decode(stdout), "1\n");

@@ -45,12 +45,10 @@ Deno.test("the machine agrees with the model before and after a lease expires", 
   for (const [atMs, operation] of writes) assertEquals(good.write(atMs, operation), null);
   assertEquals(good.write(150, expire), null);
   assertEquals(good.truth.expiredKeys, 1);
-  const both: KeyWrite[] = [{ kind: "put", key: "lease/b", value: "z" }, {
-    kind: "putWithLease",
-    key: "lease/b",
-    value: "z",
-    lease: 2,
-  }];
+  const both: KeyWrite[] = [
+    { kind: "put", key: "lease/b", value: "z" },
+    { kind: "putWithLease", key: "lease/b", value: "z", lease: 2 },
+  ];
   assertEquals(good.write(151, { kind: "transaction", comparisons: [], then: both, else: [] }), null);
   assertEquals(good.write(152, { kind: "revokeLease", lease: 2 }), null);
 });

@@ -411,11 +411,10 @@ Deno.test("key-versions: reports a key version that is reused after monotonic ve
     }));
   const put: Operation = { kind: "put", key: "k", value: "" };
   assertEquals([run(1, put, 1), run(2, put, 1)], [null, null]);
-  assertEquals([run(3, { kind: "keepVersions", above: 1 }, 0), run(4, put, 2, 1), run(5, put, 3, 2)], [
-    null,
-    null,
-    null,
-  ]);
+  assertEquals(
+    [run(3, { kind: "keepVersions", above: 1 }, 0), run(4, put, 2, 1), run(5, put, 3, 2)],
+    [null, null, null],
+  );
   assertEquals(run(6, put, 2, 1), null, "a repeated write");
   assertMatch(run(7, put, 3) ?? "", /gives k version 3 at index 7, but the key already had version 3/);
 });

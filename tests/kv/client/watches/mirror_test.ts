@@ -17,10 +17,10 @@ slow(test)(
     await using clerk = cluster.client();
     await clerk.putJson("config/a", { on: true });
     const reports: unknown[] = [];
-    const config = await clerk.mirror({ prefix: "config/" }, {
-      onChange: (keys) => reports.push([keys, config.size]),
-      onStale: (isStale) => reports.push(isStale),
-    });
+    const config = await clerk.mirror(
+      { prefix: "config/" },
+      { onChange: (keys) => reports.push([keys, config.size]), onStale: (isStale) => reports.push(isStale) },
+    );
     assertEquals([config.getJson("config/a"), config.getJson("config/b"), config.isStale], [{ on: true }, null, false]);
     const puts = ["config/b", "config/c", "other"].map((key) => ({ kind: "put", key, value: "1" } as const));
     await clerk.transaction({ then: [{ kind: "delete", key: "config/a" }, ...puts] });
@@ -37,12 +37,10 @@ slow(test)(
     assertEquals([[...config], new Set(reports.splice(0))], [[["config/c", "1"]], new Set([[["config/b"], 1], false])]);
 
     await config.close();
-    assertEquals([config.isStale, config.signal.reason.code, config.has("config/c"), reports], [
-      true,
-      "closed",
-      true,
-      [],
-    ]);
+    assertEquals(
+      [config.isStale, config.signal.reason.code, config.has("config/c"), reports],
+      [true, "closed", true, []],
+    );
   },
 );
 
@@ -101,9 +99,8 @@ Deno.test("mirror: a key outside the prefix is refused, not reported as missing"
     const error = assertThrows(() => mirror[read]("dark"), ClerkError, 'from the mirror of "flags/"');
     assertEquals(error.code, "invalid");
   }
-  assertEquals([mirror.get("flags/dark"), mirror.getJson("flags/dark"), mirror.has("flags/")], [
-    undefined,
-    null,
-    false,
-  ]);
+  assertEquals(
+    [mirror.get("flags/dark"), mirror.getJson("flags/dark"), mirror.has("flags/")],
+    [undefined, null, false],
+  );
 });

@@ -42,11 +42,11 @@ Deno.test("Clerk: a watch of a key or prefix yields changes in order, starting n
   assertEquals(await Promise.all([one.started, prefix.started, all.started]), [3, 3, 1]);
   await clerk.put("b", "other");
   await clerk.transaction({
-    then: [{ kind: "put", key: "a/2", value: "x" }, { kind: "append", key: "a/1", value: "!" }, {
-      kind: "put",
-      key: "c",
-      value: "",
-    }],
+    then: [
+      { kind: "put", key: "a/2", value: "x" },
+      { kind: "append", key: "a/1", value: "!" },
+      { kind: "put", key: "c", value: "" },
+    ],
   });
   await clerk.delete("a/2");
   assertEquals(await take(one, 1), ["a/1=early!."]);

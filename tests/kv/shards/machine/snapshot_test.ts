@@ -73,8 +73,8 @@ Deno.test("group: a merged snapshot contains each shard once, with the sessions 
   const command = { kind: "append", key: "k", value: "x".repeat(100) } as const;
   const again = { kind: "batch", session, firstSerial: 1, lowestSerial: 1, commands: [command] } as const;
   const before = shard.store.statistics();
-  assertEquals([shard.apply(again, { clusterTimeMs: 2_000 }), shard.store.statistics()], [
-    { kind: "results", results: [1] },
-    before,
-  ]);
+  assertEquals(
+    [shard.apply(again, { clusterTimeMs: 2_000 }), shard.store.statistics()],
+    [{ kind: "results", results: [1] }, before],
+  );
 });

@@ -11,10 +11,14 @@ const wrongController = { controllers: ["127.0.0.1:7199"] };
 
 class Group extends SimulatedCluster<ShardServer, { controllers: string[] }, ShardClerk, { timeoutMs: number }> {
   constructor(simulation: Simulation, preferredLeaders: string[]) {
-    super(simulation, {
-      start: (options) => ShardServer.start({ group: 1, controllers: [listen], ...options }),
-      connect: (_, options) => new ShardClerk([listen], options),
-    }, { preferredLeaders, onEvent() {} });
+    super(
+      simulation,
+      {
+        start: (options) => ShardServer.start({ group: 1, controllers: [listen], ...options }),
+        connect: (_, options) => new ShardClerk([listen], options),
+      },
+      { preferredLeaders, onEvent() {} },
+    );
   }
 
   async startController(): Promise<void> {

@@ -59,10 +59,10 @@ testBoth("a long integer that collides is refused, and fits as a string", async 
   await users.sync();
   await clerk.put(`${name}/a`, `{"email":${one}}`);
   const error = await assertRejects(() => clerk.put(`${name}/b`, `{"email":${other}}`), ClerkError, "as strings");
-  assertEquals([error.code, (await errorOf(clerk.put(`${name}/b`, `{"email":${one}}`))).code], [
-    "invalidRecord",
-    "taken",
-  ]);
+  assertEquals(
+    [error.code, (await errorOf(clerk.put(`${name}/b`, `{"email":${one}}`))).code],
+    ["invalidRecord", "taken"],
+  );
   for (const email of [one, other]) await users.insert({ email });
   assertEquals(await users.count(), 3);
 });

@@ -98,8 +98,14 @@ Deno.test("collections 3: a refused command changes nothing", () => {
   const lease = Number(driver.apply({ kind: "grantLease", ttlMs: 100 }));
   driver.run({ kind: "putWithLease", key: "leased", value: "{}", lease });
   const { store, expiries, leases } = driver.machine.state;
-  const state =
-    () => [store.hash(), store.bytes, store.deletedVersion, store.changeCount, expiries.size, leases.keyCount];
+  const state = () => [
+    store.hash(),
+    store.bytes,
+    store.deletedVersion,
+    store.changeCount,
+    expiries.size,
+    leases.keyCount,
+  ];
   const before = state();
   const cases: [Operation, unknown][] = [
     [transaction([remove("u/3"), remove("u/2"), put("u/9", { email: "a" })]), refused("taken", 2, "email", "1")],
@@ -119,11 +125,10 @@ Deno.test("collections 4: an expired record is never read, and its deletion spar
   driver.run(...listOf(8, (n) => put(`u/p${n}`, { tags: ["x"] })), withTtl("u/3", { email: "c", tags: ["x"] }, 5));
   driver.wait(5);
   // The first count subtracts the entries of expired records, and the second checks each entry.
-  assertEquals([driver.count("u", tags), driver.count("u", email, { from: "s" }), driver.count("u", null)], [
-    10,
-    2,
-    10,
-  ]);
+  assertEquals(
+    [driver.count("u", tags), driver.count("u", email, { from: "s" }), driver.count("u", null)],
+    [10, 2, 10],
+  );
   driver.run(put("u/4", { email: "c" }));
   driver.lead();
   assertEquals([driver.ids("u", email, { from: "s" }), driver.keys("u/3")], [["1", "2", "4"], []]);
@@ -227,9 +232,8 @@ Deno.test("collections: a comparison needs the declaration and a kept index, and
   const holds = (key: string, index: string, to: string | null, count: number) =>
     driver.apply(transaction([], [{ kind: "records", key, index, from: "", to, count }]));
   assertEquals([holds("u/", "", "", 0), holds("v/", "", "", 0), holds("u/", specOf(by("age")), "", 0)], [1, 0, 0]);
-  assertEquals([holds("u/", specOf(tags), null, 2), holds("u/", specOf(tags), null, 1), holds("u/", "", "2", 1)], [
-    1,
-    0,
-    1,
-  ]);
+  assertEquals(
+    [holds("u/", specOf(tags), null, 2), holds("u/", specOf(tags), null, 1), holds("u/", "", "2", 1)],
+    [1, 0, 1],
+  );
 });

@@ -77,10 +77,13 @@ Deno.test("packed table: a restore keeps no bytes of its snapshot", () => {
 });
 
 Deno.test("packed table: a salvage restores wrong values, and keys that are repeated or out of order", () => {
-  const faults = [["value5", "wrong5"], ["key5", "key0"], ["key5", "key4"], ["key6", "key5"], [
-    "key4",
-    "key9",
-  ]] as const;
+  const faults = [
+    ["value5", "wrong5"],
+    ["key5", "key0"],
+    ["key5", "key4"],
+    ["key6", "key5"],
+    ["key4", "key9"],
+  ] as const;
   for (const [right, wrong] of faults) {
     using _layout = packFrom(0);
     const local = filled();

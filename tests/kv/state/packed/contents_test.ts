@@ -84,10 +84,10 @@ Deno.test("packedMap: an entry that exceeds a record by one byte stays loose, an
 Deno.test("the code of a key takes its UTF-8 size", () => {
   for (const key of ["", "ascii\x7f", "\x80é\u07ff", "\u0800中\ud7ff\ue000\uffff", "😀\u{10ffff}"]) {
     const { length } = new TextEncoder().encode(key);
-    assertEquals([codeSize(key, 0, key.length), writeCode(key, 0, key.length, new Uint8Array(20), 0)], [
-      length,
-      length,
-    ]);
+    assertEquals(
+      [codeSize(key, 0, key.length), writeCode(key, 0, key.length, new Uint8Array(20), 0)],
+      [length, length],
+    );
   }
 });
 

@@ -125,11 +125,13 @@ Deno.test("entry codec: a configuration has the same bytes for any order of its 
   const bytes = written((writer) => writeConfiguration(writer, one));
   assertEquals(written((writer) => writeConfiguration(writer, other)), bytes);
   // Sorted by UTF-16 code units, in which the surrogates of U+1F600 come before U+FFFF.
-  const rows = [["N1", "h:2", 1], ["n10#b", "h:0", 1], ["n2#a", "h:1", 1], ["\u{1f600}", "h:3", 0], [
-    "\uffff",
-    "h:4",
-    0,
-  ]];
+  const rows = [
+    ["N1", "h:2", 1],
+    ["n10#b", "h:0", 1],
+    ["n2#a", "h:1", 1],
+    ["\u{1f600}", "h:3", 0],
+    ["\uffff", "h:4", 0],
+  ];
   assertEquals(bytes, encodeCbor([rows, []]));
   assertEquals(readConfiguration(new CborReader(bytes)), one);
 });

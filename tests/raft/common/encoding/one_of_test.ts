@@ -125,10 +125,11 @@ const invalidFields: readonly [field: keyof Box, value: unknown, problem: string
   ["isOpen", 1, "isOpen is a number; give true or false", 1],
   ["color", "green", 'color is "green"; use red, blue', 2],
   ["tags", {}, "tags is an object; give an array", {}],
-  ["tags", [full.tags[0], full.tags[0], full.tags[0]], "tags has 3 items; use at most 2", [["t", 1], ["t", 1], [
-    "t",
-    1,
-  ]]],
+  ["tags", [full.tags[0], full.tags[0], full.tags[0]], "tags has 3 items; use at most 2", [
+    ["t", 1],
+    ["t", 1],
+    ["t", 1],
+  ]],
   ["tags", [full.tags[0], { name: "t", weight: 6 }], "tag 1: weight is 6; weigh it again", [["t", 1], ["t", 6]]],
   ["tags", [{ name: "", weight: 0 }], "tag 0: the tag is empty; use at least one character", [["", 0]]],
   ["inside", [{ kind: "cat" }], 'thing 0: its kind is "cat"; use stone, coin', [[4]]],

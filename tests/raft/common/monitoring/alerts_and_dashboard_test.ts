@@ -112,10 +112,10 @@ slow.test("the nodes of a program export the metrics of its jobs that the alerts
 Deno.test("docs/monitoring/dashboard.json: each panel has a unique position and id", async () => {
   const { panels } = JSON.parse(await Deno.readTextFile(new URL("monitoring/dashboard.json", docs)));
   const places = panels.map(({ gridPos: { x, y } }: { gridPos: { x: number; y: number } }) => `${x},${y}`);
-  assertEquals([new Set(places).size, new Set(panels.map(({ id }: { id: number }) => id)).size], [
-    panels.length,
-    panels.length,
-  ]);
+  assertEquals(
+    [new Set(places).size, new Set(panels.map(({ id }: { id: number }) => id)).size],
+    [panels.length, panels.length],
+  );
 });
 
 Deno.test("docs/monitoring/dashboard.json: stat panels use instant queries, so that dead nodes disappear from the panels", async () => {

@@ -25,28 +25,32 @@ interface Node extends AsyncDisposable {
 
 class Cluster extends SimulatedCluster<Node, Options, MembersClient, unknown> {
   constructor(simulation: Simulation, maxRaftState: number, preferredLeaders: string[]) {
-    super(simulation, {
-      async start({ isSlow, ...options }) {
-        const machine: StateMachine<string, null> = {
-          apply(command) {
-            if (isSlow && command === "missed") countWork(delayMs / missedCommands / unitMs);
-            return null;
-          },
-          snapshot: () => sourceOf([]),
-          async restore(chunks) {
-            await Array.fromAsync(chunks);
-            if (isSlow) await sleep(options.platform.clock, delayMs);
-          },
-        };
-        const replica = await ReplicatedStateMachine.start({ ...options, machine });
-        return {
-          replica,
-          status: () => ({ role: replica.status().role, term: replica.status().currentTerm }),
-          [Symbol.asyncDispose]: () => replica.close(),
-        };
+    super(
+      simulation,
+      {
+        async start({ isSlow, ...options }) {
+          const machine: StateMachine<string, null> = {
+            apply(command) {
+              if (isSlow && command === "missed") countWork(delayMs / missedCommands / unitMs);
+              return null;
+            },
+            snapshot: () => sourceOf([]),
+            async restore(chunks) {
+              await Array.fromAsync(chunks);
+              if (isSlow) await sleep(options.platform.clock, delayMs);
+            },
+          };
+          const replica = await ReplicatedStateMachine.start({ ...options, machine });
+          return {
+            replica,
+            status: () => ({ role: replica.status().role, term: replica.status().currentTerm }),
+            [Symbol.asyncDispose]: () => replica.close(),
+          };
+        },
+        connect: (addresses, platform) => new MembersClient(addresses, platform),
       },
-      connect: (addresses, platform) => new MembersClient(addresses, platform),
-    }, { maxRaftState, preferredLeaders, onEvent() {} });
+      { maxRaftState, preferredLeaders, onEvent() {} },
+    );
   }
 
   async submit(command: string): Promise<void> {

@@ -25,11 +25,15 @@ class Hosts extends SimulatedCluster<KvServer, KvServerOptions, MembersClient, u
       ...platform,
       network: onHost(platform.network, ip, names),
     });
-    super(simulation, {
-      start: (options) =>
-        KvServer.start({ ...options, platform: seenFrom(names[`${options.id}.test`] ?? "", options.platform) }),
-      connect: (_addresses, platform) => new MembersClient(join, seenFrom("10.0.0.9", platform)),
-    }, { listen: "0.0.0.0:7001", insecure: true, onEvent: (event) => void this.events.push(event) });
+    super(
+      simulation,
+      {
+        start: (options) =>
+          KvServer.start({ ...options, platform: seenFrom(names[`${options.id}.test`] ?? "", options.platform) }),
+        connect: (_addresses, platform) => new MembersClient(join, seenFrom("10.0.0.9", platform)),
+      },
+      { listen: "0.0.0.0:7001", insecure: true, onEvent: (event) => void this.events.push(event) },
+    );
   }
 
   async bootstrap(): Promise<void> {

@@ -78,13 +78,10 @@ Deno.test("applying stops at an entry or snapshot whose cluster version the node
   const start = queue(later);
   start.queue.add(null, noops(8, 8));
   for (const { queue: subject, log } of [snapshots, start]) {
-    assertEquals([subject.hasWork, subject.isRestoring, subject.appliedIndex, subject.readable, log], [
-      false,
-      false,
-      0,
-      zeroEntryId,
-      [],
-    ]);
+    assertEquals(
+      [subject.hasWork, subject.isRestoring, subject.appliedIndex, subject.readable, log],
+      [false, false, 0, zeroEntryId, []],
+    );
   }
 });
 

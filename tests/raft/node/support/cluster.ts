@@ -70,13 +70,16 @@ export class Cluster implements AsyncDisposable {
     const stopped: (Error | null)[] = [];
     const batches: WriteBatch[] = [];
     let fault: Error | null = null;
-    const replica = await ReplicatedStateMachine.attach({
-      id,
-      storage: observed(storage, batches, () => fault),
-      transport: this.network.transport(id),
-      clock: this.clock,
-      random: new SeededRandom(this.#seed++),
-    }, { ...this.#options, machine: journal, onStopped: (reason) => stopped.push(reason) });
+    const replica = await ReplicatedStateMachine.attach(
+      {
+        id,
+        storage: observed(storage, batches, () => fault),
+        transport: this.network.transport(id),
+        clock: this.clock,
+        random: new SeededRandom(this.#seed++),
+      },
+      { ...this.#options, machine: journal, onStopped: (reason) => stopped.push(reason) },
+    );
     const breakDisk = (error: Error): void => {
       fault = error;
     };

@@ -369,10 +369,10 @@ Deno.test("program: a leader initializes the state with its own fields and versi
     copy.prepare(context, changes);
     copy.run(foreign, context, changes);
     assert(machine.repeat(changes.finish(), { sequence: 1, id: 1 }));
-    assertEquals([machine.state.fields(), machine.statistics().stateVersion], [
-      Object.keys(program.state()),
-      program.version,
-    ]);
+    assertEquals(
+      [machine.state.fields(), machine.statistics().stateVersion],
+      [Object.keys(program.state()), program.version],
+    );
   }
 });
 

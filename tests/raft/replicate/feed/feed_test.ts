@@ -141,11 +141,10 @@ Deno.test("feed: a query for an unknown id is answered after the node has caught
   feed.publish(1, null);
   const answers: string[] = [];
   const wait = (id: number, isWanted: boolean): boolean =>
-    feed.wait({ kind: "since", id }, {
-      waitMs: 10_000,
-      isWanted: () => isWanted,
-      answer: (answer) => answers.push(`${id} ${answer?.kind}`),
-    });
+    feed.wait(
+      { kind: "since", id },
+      { waitMs: 10_000, isWanted: () => isWanted, answer: (answer) => answers.push(`${id} ${answer?.kind}`) },
+    );
   assertEquals([feed.check({ kind: "since", id: 2 }), feed.check({ kind: "since", id: 0 })], [null, { kind: "none" }]);
   assertEquals([wait(1, false), wait(2, true), wait(1, true), wait(1, true)], [true, true, true, false]);
   await simulation.runFor(1);

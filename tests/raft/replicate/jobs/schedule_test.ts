@@ -38,9 +38,11 @@ test("timers run in order and never early, and can be replaced or cancelled by k
 
 Deno.test("schedule: a timer that has run or was cancelled leaves no record of its key", () => {
   const system = new SystemArea();
-  const schedule = new Schedule(system, { has: () => true, effect: () => undefined, every: new Map() }, {
-    next: () => 0,
-  });
+  const schedule = new Schedule(
+    system,
+    { has: () => true, effect: () => undefined, every: new Map() },
+    { next: () => 0 },
+  );
   schedule.open();
   for (const key of ["runs", "cancelled"]) schedule.after(0, "note", undefined, { key });
   schedule.cancel("cancelled");
@@ -55,9 +57,11 @@ Deno.test("schedule: a timer that has run or was cancelled leaves no record of i
 Deno.test("schedule: a round keeps pace with new timers, but submits only one batch in each turn", async () => {
   using _thresholds = setThresholds({ "scheduler.batchTimers": 2 });
   const system = new SystemArea();
-  const schedule = new Schedule(system, { has: () => true, effect: () => undefined, every: new Map() }, {
-    next: () => 0,
-  });
+  const schedule = new Schedule(
+    system,
+    { has: () => true, effect: () => undefined, every: new Map() },
+    { next: () => 0 },
+  );
   let turn = 0;
   const turns: number[] = [];
   const runner = new TimerRunner({

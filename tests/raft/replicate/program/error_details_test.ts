@@ -45,10 +45,10 @@ Deno.test("errors: the name, stack and plain properties reach the caller, and a 
     for (const _ of [1, 2]) {
       const error = await assertRejects(() => client.call.take(undefined, { idempotencyKey: "k" }), CommandError);
       assertEquals([error.name, error.message, error.code], ["CommandError", "taken", "taken"]);
-      assertEquals([error.cause?.name, { ...error.cause }], [
-        "Conflict",
-        { code: "taken", status: 409, seat: { owner: "bob" } },
-      ]);
+      assertEquals(
+        [error.cause?.name, { ...error.cause }],
+        ["Conflict", { code: "taken", status: 409, seat: { owner: "bob" } }],
+      );
       assertInstanceOf(error.cause?.cause, RangeError);
     }
     const reports = events.filter(({ event }) => event === "commandFailed");

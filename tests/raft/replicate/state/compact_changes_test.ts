@@ -86,10 +86,10 @@ Deno.test("changes: a patch or a move that does not match the state changes noth
 Deno.test("changes: a patch with a negative or fractional offset changes nothing", () => {
   for (const offset of [-1, 1.5]) {
     const target = new Uint8Array(4);
-    assertEquals([applyPatch(target, [0, Uint8Array.of(7), offset, Uint8Array.of(7)]), target], [
-      null,
-      new Uint8Array(4),
-    ]);
+    assertEquals(
+      [applyPatch(target, [0, Uint8Array.of(7), offset, Uint8Array.of(7)]), target],
+      [null, new Uint8Array(4)],
+    );
   }
 });
 

@@ -109,10 +109,10 @@ Deno.test("state: the values of a ReplicatedMap inherit from Object.prototype in
   for (const name of ["constructor", "valueOf", "__proto__"]) {
     const isAbsent = ({ votes, rounds }: ReturnType<typeof poll>): boolean =>
       votes[name] === undefined && !(name in votes) && rounds[0]?.[name] === undefined;
-    assertEquals([await run((s) => isAbsent(s.polls.get(1)!)), await read((s) => isAbsent(s.polls.get(1)!))], [
-      true,
-      true,
-    ]);
+    assertEquals(
+      [await run((s) => isAbsent(s.polls.get(1)!)), await read((s) => isAbsent(s.polls.get(1)!))],
+      [true, true],
+    );
     await run((s) => void s.polls.update(1, ({ votes }) => void (votes[name] = (votes[name] ?? 0) + 1)));
     assertEquals(await read((s) => s.polls.get(1)?.votes[name]), 1);
   }

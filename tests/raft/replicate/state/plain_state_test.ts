@@ -397,10 +397,13 @@ Deno.test("plain state: the Map, Set and array methods that the random tests do 
     assertEquals([...map], [["a", 2], ["b", 4], ["c", 6]]);
     assertEquals(new Map(map).size, 3);
     set.forEach((member, _, self) => self.delete(member - 1));
-    assertEquals([new Set([2, 3]).isSupersetOf(set), set.isSubsetOf(new Set([2])), [...set.entries()]], [true, true, [[
-      2,
-      2,
-    ]]]);
+    assertEquals(
+      [new Set([2, 3]).isSupersetOf(set), set.isSubsetOf(new Set([2])), [...set.entries()]],
+      [true, true, [[
+        2,
+        2,
+      ]]],
+    );
     const twice = { n: 4 };
     list.push(twice, twice);
     assertEquals(list.sort((left, right) => right.n - left.n).map(({ n }) => n), [4, 4, 3, 2, 1]);

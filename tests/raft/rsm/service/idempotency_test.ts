@@ -24,11 +24,10 @@ Deno.test("idempotency: a key yields its result to the same request only, until 
   const record = recordOf(fingerprint, "é", protocol.result);
   assertEquals([resultIn(record, protocol.result), recordOf(fingerprint, null, protocol.result)], ["é", fingerprint]);
   for (const [key, untilMs] of [["a", 100], ["b", 15], ["c", 16]] as const) remember(records, key, record, untilMs);
-  assertEquals([forgetExpired(records, 14, 9), forgetExpired(records, 16, 1), forgetExpired(records, 16, 9)], [
-    0,
-    1,
-    1,
-  ]);
+  assertEquals(
+    [forgetExpired(records, 14, 9), forgetExpired(records, 16, 1), forgetExpired(records, 16, 9)],
+    [0, 1, 1],
+  );
   assertEquals(recall(records, "a", fingerprint), { kind: "repeated", record });
   assertEquals(recall(records, "a", fingerprintOf("put", Uint8Array.of(2))), { kind: "reused" });
   assertEquals([recall(records, "b", fingerprint), records.size], [{ kind: "new" }, 2]);

@@ -219,10 +219,18 @@ Deno.test("service protocol: replies are decoded as they were sent, and have the
 
 Deno.test("service protocol: an invalid reply closes the connection", () => {
   const invalidDone = [null, 0, [], [0], [0, "7"], [0, 7, 7], ["0", 7], [-1], [11], [12], [12, "m"]];
-  const invalidRefusals = [[1], [1, 2, null], [1, null, 2], [1, null], [2], [2, 3], [5, "m"], [6, "m", "m"], [9], [
-    9,
-    -1,
-  ]];
+  const invalidRefusals = [
+    [1],
+    [1, 2, null],
+    [1, null, 2],
+    [1, null],
+    [2],
+    [2, 3],
+    [5, "m"],
+    [6, "m", "m"],
+    [9],
+    [9, -1],
+  ];
   const invalidValues: readonly CborValue[] = [...invalidDone, ...invalidRefusals];
   for (const invalid of invalidValues) assertThrows(() => readNumber(encodeCbor(invalid), 0, false), CborError);
   assertThrows(

@@ -17,10 +17,8 @@ Deno.test("window: grows to what fits the target, at most to twice the load, and
     window.grow(load, tookMs, 300);
     return window.limit;
   };
-  assertEquals([limitAfter(100, 200), limitAfter(100, 0), limitAfter(10, 1), limitAfter(100, 900)], [
-    150,
-    200,
-    100,
-    100,
-  ]);
+  assertEquals(
+    [limitAfter(100, 200), limitAfter(100, 0), limitAfter(10, 1), limitAfter(100, 900)],
+    [150, 200, 100, 100],
+  );
 });

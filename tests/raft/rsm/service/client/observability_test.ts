@@ -47,8 +47,10 @@ for (const Client of [Clerk, ShardClerk]) {
       if (Client === ShardClerk) await world.controller().join(world.groups(1));
       const { network, clock, random } = simulation.process("app").start();
       if (Client === ShardClerk) {
-        return await test(new ShardClerk(world.controllers, { network, clock, random, tracer }), () =>
-          sleep(clock, 5000));
+        return await test(
+          new ShardClerk(world.controllers, { network, clock, random, tracer }),
+          () => sleep(clock, 5000),
+        );
       }
       const platform = simulation.process("plain").start();
       const server = await KvServer.start({
@@ -60,8 +62,7 @@ for (const Client of [Clerk, ShardClerk]) {
         insecure: true,
         onEvent() {},
       });
-      await test(new Clerk([server.address], { network, clock, random, tracer }), () =>
-        sleep(clock, 5000));
+      await test(new Clerk([server.address], { network, clock, random, tracer }), () => sleep(clock, 5000));
     });
 
   slow.test(`${Client.name}: each call has one span, without keys or values`, () => {

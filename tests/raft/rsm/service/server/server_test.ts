@@ -22,11 +22,10 @@ Deno.test("Service: proposes and reads locally, counts calls, and reports the me
 
     await cluster.stop("n2");
     const { voters, members } = await n1.clusterStatus(new AbortController().signal);
-    assertEquals([voters.toSorted(), members.map(({ kind }) => kind), stops.length], [
-      cluster.ids,
-      ["up", "down", "up"],
-      1,
-    ]);
+    assertEquals(
+      [voters.toSorted(), members.map(({ kind }) => kind), stops.length],
+      [cluster.ids, ["up", "down", "up"], 1],
+    );
     cluster.kill("n3");
     await assertRejects(() => client.execute("b", { timeoutMs: 3_000 }), Error, "no majority: n2, n3 do not answer");
     await assertRejects(() => n1.caughtUp({ timeoutMs: 100 }));

@@ -68,17 +68,17 @@ Deno.test("ServerList: a client sticks to the cluster that has answered, and mov
 Deno.test("ServerList: a client that follows replacements does so only if all given servers belong to one", () => {
   const members = new KnownMembers(["a", "b"], { followsReplacement: true });
   members.confirm("one");
-  assertEquals([members.stillAdmits("a", { clusterId: "two" }), members.stillAdmits("a", { clusterId: "two" })], [
-    false,
-    false,
-  ]);
+  assertEquals(
+    [members.stillAdmits("a", { clusterId: "two" }), members.stillAdmits("a", { clusterId: "two" })],
+    [false, false],
+  );
   assertEquals(
     [members.stillAdmits("a", { clusterId: "one" }), members.stillAdmits("b", { clusterId: "two" })],
     [true, false],
     "server a is back in the first cluster",
   );
-  assertEquals([members.stillAdmits("a", { clusterId: "two" }), members.stillAdmits("c", { clusterId: "two" })], [
-    true,
-    false,
-  ]);
+  assertEquals(
+    [members.stillAdmits("a", { clusterId: "two" }), members.stillAdmits("c", { clusterId: "two" })],
+    [true, false],
+  );
 });
