@@ -21,7 +21,7 @@ jobs:
       - uses: actions/checkout@v6
       - name: Check that the tag is the version in deno.json
         run: test "$(jq -r .version deno.json)" = "$GITHUB_REF_NAME"
-      - run: npx --yes deno@2.9.10 task build:release
+      - run: npx --yes deno@2.9.11 task build:release
       # A release has files, but no folders.
       - run: tar -czf release/site.tgz -C release site && rm -r release/site
       - run: gh release create "$GITHUB_REF_NAME" release/* --verify-tag --notes "See CHANGELOG.md."

@@ -1,11 +1,11 @@
 # One node of a Balsa cluster; see ../deploy.md. Build it from the root of the repository:
 #   docker build --file docs/deploy/Dockerfile --tag balsa .
-FROM denoland/deno:2.9.10 AS build
+FROM denoland/deno:2.9.11 AS build
 WORKDIR /balsa
 COPY . .
 RUN deno task build:bundle
 
-FROM denoland/deno:2.9.10
+FROM denoland/deno:2.9.11
 COPY --from=build /balsa/balsa.js /balsa.js
 # With exec, Deno replaces the shell, so that the node receives the stop signal.
 RUN printf '#!/bin/sh\nexec deno run --no-prompt --allow-all %s /balsa.js "$@"\n' \

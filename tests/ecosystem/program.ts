@@ -16,7 +16,8 @@ export class Program extends Subprocess {
 
   /** Asserts that the program exits with code 0, and returns what it has printed. */
   async succeeds(): Promise<string> {
-    await using _ = this;
+    await using stack = new AsyncDisposableStack();
+    stack.use(this);
     assertEquals(await this.exit(900_000), 0, this.printed);
     return this.printed;
   }

@@ -161,7 +161,7 @@ async function checkNpmPackage(test: Deno.TestContext, folder: Folder): Promise<
   });
 
   await test.step("the launcher tunes a node as balsa start does, and keeps the user's settings", async () => {
-    const deno = '[ "$1" = eval ] && echo "2.9.10 $0" || echo "--v8-flags=$DENO_V8_FLAGS;$DENO_TOKIO_EVENT_INTERVAL"';
+    const deno = '[ "$1" = eval ] && echo "2.9.11 $0" || echo "--v8-flags=$DENO_V8_FLAGS;$DENO_TOKIO_EVENT_INTERVAL"';
     const path = await onlyWith("tuning", "node", { deno });
     const tuningOf = async (command: string, variables = ""): Promise<string> =>
       (await folder.do(`unset DENO_V8_FLAGS DENO_TOKIO_EVENT_INTERVAL; ${variables} ${path} ${balsa} ${command}`))
