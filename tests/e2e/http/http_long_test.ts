@@ -79,6 +79,17 @@ Deno.test("api: with TLS, a request without a token does not get the node's righ
   assertEquals(await curl("--cacert", tls.ca, "-w%{http_code}", "-o/dev/null", `${node.apiUrl}/openapi.json`), "200");
 });
 
+Deno.test("api: with TLS, it refuses calls on loopback too while the cluster has no tokens, unless it is insecure", async () => {
+  const tls = (await TestCertificates.make()).of("node");
+  for (const [insecure, statuses] of [[false, ["401", "403"]], [true, ["204", "204"]]] as const) {
+    await using cleanup = new AsyncDisposableStack();
+    const options = { ...single, tls, insecure, dataDir: await directoryIn(cleanup) };
+    const { apiUrl } = cleanup.use(await startWithApi(local, options, KvServer.start));
+    const request = ["--cacert", tls.ca, "-w%{http_code}", "-o/dev/null", "-XPUT", "-d1", `${apiUrl}/v1/kv/a`];
+    assertEquals([await curl(...request), await curl(...request, "-HAuthorization: Bearer any.thing")], [...statuses]);
+  }
+});
+
 Deno.test("api: a node forgets an idempotency key after its retention time", async () => {
   await using cleanup = new AsyncDisposableStack();
   const api = { ...local, idempotency: { retentionMs: 1 } };
