@@ -6,8 +6,8 @@
 import { readFileSync, statSync } from "node:fs";
 import process from "node:process";
 import { shellWord } from "../common/errors/advice.ts";
-import { messageOf } from "../common/errors/errors.ts";
-import { decodeText } from "../common/encoding/text.ts";
+import { codeOfReadError, mayBeKey, minKeyLength } from "../common/errors/secrets.ts";
+import { decodeText, TextError } from "../common/encoding/text.ts";
 import type { Network } from "../common/ports/network.ts";
 import { nodeCrypto } from "../common/platform/builtins.ts";
 import { type NodeKey, withNodeKey } from "../wire/node_proof.ts";
@@ -15,9 +15,6 @@ import { type NodeOptions, NodeOptionsError } from "./options.ts";
 import type { Platform } from "./platform.ts";
 
 type Randomized = Pick<Platform, "network" | "random">;
-
-/** Whoever can connect gets an HMAC of known text, so the key must withstand guessing. */
-const minKeyLength = 32;
 
 /** Returns the key with which a node proves itself; undefined if it has none, or uses TLS. */
 export function readNodeKey({ nodeKey: path, tls }: Pick<NodeOptions, "nodeKey" | "tls">): string | undefined {
@@ -31,8 +28,12 @@ export function readNodeKey({ nodeKey: path, tls }: Pick<NodeOptions, "nodeKey" 
   try {
     secret = decodeText(readFileSync(path)).trim();
   } catch (error) {
-    fail(`it must name a readable file (${messageOf(error)})`);
+    // The decoder's message may quote a part of the key.
+    if (error instanceof TextError) fail(`${path} is not UTF-8 text`);
+    const found = mayBeKey(path) ? "and not be the key itself" : `and ${path} is none`;
+    fail(`it must name a readable file, ${found} (${codeOfReadError(error)})`);
   }
+  // Whoever can connect gets an HMAC of known text, so the key must withstand guessing.
   return secret.length >= minKeyLength ? secret : fail(`${path} has fewer than ${minKeyLength} characters`);
 }
 

@@ -15,6 +15,7 @@ import { parseVariable, plainNumber, type SettingValue } from "./syntax.ts";
 import { UsageError } from "./usage_error.ts";
 import type { BackupSchedule } from "../rsm/admin/scheduled_backups.ts";
 import { type NodeOptions, NodeOptionsError } from "../server/options.ts";
+import { withoutKeys } from "../common/errors/secrets.ts";
 import { consoleLog } from "../common/monitoring/events.ts";
 
 /** The options that {@link nodeFromEnv} returns. Both `replicate()` and `KvServer.start` accept them. */
@@ -173,7 +174,7 @@ export function readVariable(name: string, value: string | undefined): SettingVa
   const written = String(value ?? "").trim();
   if (written === "") return undefined;
   return parseVariable(written, (problem) => {
-    throw new UsageError(`Cannot use ${name}: ${problem}`);
+    throw new UsageError(`Cannot use ${name}: ${withoutKeys(problem)}`);
   });
 }
 

@@ -20,6 +20,7 @@ import { withShell } from "../common/session.ts";
 import {
   type ClusterTarget,
   dataOption,
+  readCheckedTls,
   readIdentity,
   readTimeout,
   targetOptions,
@@ -41,7 +42,8 @@ export const startCommand: Command<Output> = {
     const announcer: Announcer = { announce: (text) => output.note(text) };
     // `readIdentity()` refuses an access token if it would be sent to another machine without TLS. All nodes run on
     // this machine, so there are no server addresses to check, and the list is empty.
-    const { tls, token } = readIdentity(flags, []);
+    const { token } = readIdentity(flags, []);
+    const tls = readCheckedTls(flags);
     const target = { timeoutMs: readTimeout(flags), tls, token, output };
     const firstPort = flags.neededInteger("port", 1, 65_535);
     await refuseInsideStore(dataDir, "n1");

@@ -12,6 +12,7 @@ import {
   readTls,
   realClock,
   sleep,
+  TlsFiles,
   tokenFormProblem,
   trimToken,
 } from "../../raft/internal.ts";
@@ -70,6 +71,16 @@ export const identityOptions: readonly Option[] = [
   ["--tls-ca <file:file>", "The certificate of the cluster's certificate authority"],
   ["--token <token:string>", "Token from balsa token add; use BALSA_TOKEN to hide it from other users"],
 ];
+
+/**
+ * Reads the flags for TLS, and checks their files. Otherwise a key that was given in place of a path would reach the
+ * command line of a child process, which every user can see.
+ */
+export function readCheckedTls(flags: Flags): TlsOptions | undefined {
+  const tls = readTls(flags);
+  if (tls !== undefined) new TlsFiles(tls);
+  return tls;
+}
 
 /** Reads the TLS files and the access token from a command's flags. */
 export function readIdentity(

@@ -74,4 +74,7 @@ Deno.test("node key: a missing or short file is refused", () => {
   Deno.writeTextFileSync(nodeKey, "password\n");
   assertThrows(() => readNodeKey({ nodeKey }), NodeOptionsError, "fewer than 32 characters");
   assertThrows(() => readNodeKey({ nodeKey: `${nodeKey}.missing` }), NodeOptionsError, "a readable file");
+  Deno.writeFileSync(nodeKey, new Uint8Array([...new TextEncoder().encode("start"), ...new Uint8Array(32).fill(0xfc)]));
+  const advice = "Give the file that the other nodes use, or create one with: balsa node-key FILE";
+  assertThrows(() => readNodeKey({ nodeKey }), NodeOptionsError, `${nodeKey} is not UTF-8 text. ${advice}`);
 });
