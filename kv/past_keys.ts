@@ -36,8 +36,7 @@ export async function pastKeysIn(directory: string, limit: ReplayLimit): Promise
   const { last: applied, clusterTimeMs } = points.reached ?? points.oldest;
   async function* entries(options: ExportOptions): AsyncGenerator<SnapshotEntry> {
     if (machine instanceof ShardGroupMachine) {
-      const nowMs = Math.max(options.nowMs, clusterTimeMs);
-      for (const shard of machine.state.serving.values()) yield* entriesOfShard(shard, { ...options, nowMs });
+      for (const shard of machine.state.serving.values()) yield* entriesOfShard(shard, options, clusterTimeMs);
       return;
     }
     async function* chunks(): AsyncGenerator<Uint8Array> {

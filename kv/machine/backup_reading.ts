@@ -51,10 +51,11 @@ export async function contentsOf({ info, chunks }: Backup): Promise<BackupConten
  * Streams the keys and values of a backup in key order, without keeping them in memory. Only keys that start with
  * `prefix` are included. Afterwards, calls `onOpenKvEntry` for each key that was written through `Deno.openKv`. Throws
  * if the backup belongs to a different state machine. With `ttls`, the backup is read twice, and expiring keys have
- * `ttlMs`: what remains at the wall-clock time `nowMs`, at least 1. The default is the time of the backup.
+ * `ttlMs`: what remains at the wall-clock time `nowMs`, at least 1. The default is the time of the backup. A
+ * lease counts as renewed at the time of the backup.
  */
 export function entriesOf(
-  { chunks }: Backup,
+  { info, chunks }: Backup,
   { prefix = "", ttls = false, nowMs = 0, onOpenKvEntry }: {
     readonly prefix?: string;
     readonly ttls?: boolean;
@@ -68,7 +69,8 @@ export function entriesOf(
       yield* innerSlices((await openSnapshot(untilAborted(chunks(), ended))).chunks);
     };
     const entries = entriesIn(slices(), onOpenKvEntry, ttls, nowMs);
-    for await (const entry of ttls ? withTtls(entries, slices()) : entries) {
+    const ageMs = Math.max(0, nowMs - info.clusterTimeMs);
+    for await (const entry of ttls ? withTtls(entries, slices(), ageMs) : entries) {
       if (entry.key.startsWith(prefix)) yield entry;
     }
   });

@@ -5,6 +5,7 @@
  */
 import { leaseFrames } from "./snapshot.ts";
 import type { SnapshotEntry } from "../operations/answers.ts";
+import { remainingMsOf } from "../values.ts";
 import { knownFromBytes } from "../../raft/common/encoding/layout.ts";
 import { FrameSplitter } from "../../raft/common/encoding/snapshot_frames.ts";
 
@@ -12,11 +13,12 @@ import { FrameSplitter } from "../../raft/common/encoding/snapshot_frames.ts";
  * Adds `ttlMs` to the entries (key/value pairs) that have a lease. A snapshot lists the leased keys only after all
  * entries, so two passes over the snapshot run in parallel. `entries` comes from one pass, and `chunks` must come from
  * a separate pass. The entries and the leased keys are both sorted, so they are merged without keeping the keys in
- * memory.
+ * memory. A key gets its lease's whole TTL, less the snapshot's age `ageMs`.
  */
 export async function* withTtls(
   entries: AsyncIterable<SnapshotEntry>,
   chunks: AsyncIterable<Uint8Array>,
+  ageMs: number,
 ): AsyncGenerator<SnapshotEntry> {
   const leased = leasedKeysIn(chunks);
   let next: IteratorResult<LeasedKey> | null = null;
@@ -24,7 +26,8 @@ export async function* withTtls(
     for await (const entry of entries) {
       next ??= await leased.next();
       while (!next.done && next.value.key < entry.key) next = await leased.next();
-      yield !next.done && next.value.key === entry.key ? { ...entry, ttlMs: next.value.ttlMs } : entry;
+      if (next.done || next.value.key !== entry.key) yield entry;
+      else yield { ...entry, ttlMs: remainingMsOf(next.value.ttlMs, ageMs) };
     }
   } finally {
     await leased.return(undefined);

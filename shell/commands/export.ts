@@ -1,12 +1,14 @@
 /**
  * The `export` command. It writes keys and values as JSON Lines. Each line is `{"key":…,"value":…}`, or
- * `{"key":…,"bytes":"<hexadecimal>"}` for a binary value.
+ * `{"key":…,"bytes":"<hexadecimal>"}` for a binary value. A key that expires also has `"expiresAtMs"`, in milliseconds
+ * since the Unix epoch.
  *
  * @module
  */
+import { addAbortListener } from "node:events";
 import { encodeHex } from "jsr:@std/encoding@^1.0.0/hex";
-import type { RangeEntry, ShardClerk, SnapshotEntry } from "../../mod.ts";
-import { Clerk, type OpenKvEntry, type Page, rangeWithTtls, storeCoreOf } from "../../kv/internal.ts";
+import type { ShardClerk, SnapshotEntry } from "../../mod.ts";
+import { Clerk, exportShards, type OpenKvEntry, storeCoreOf } from "../../kv/internal.ts";
 import { portable } from "./import/collections.ts";
 import type { ImportedKey } from "./import/entries.ts";
 import { clearProgress, showProgress } from "../common/progress.ts";
@@ -25,9 +27,11 @@ export const exportCommand: ShellCommand = {
   run: exportKeys,
 };
 
-/** Formats an entry as a line of `export` output. */
-export function keyLine({ key, value, ttlMs }: ImportedKey): string {
-  return JSON.stringify(typeof value === "string" ? { key, value, ttlMs } : { key, bytes: encodeHex(value), ttlMs });
+/** Formats an entry as a line of `export` output. Its TTL counts from the wall-clock time `readAtMs`. */
+export function keyLine({ key, value, ttlMs }: ImportedKey, readAtMs: number): string {
+  const expiresAtMs = ttlMs === undefined ? undefined : Math.floor(readAtMs + ttlMs);
+  if (typeof value === "string") return JSON.stringify({ key, value, expiresAtMs });
+  return JSON.stringify({ key, bytes: encodeHex(value), expiresAtMs });
 }
 
 /**
@@ -38,10 +42,7 @@ export function openKvLine({ key, data, encoding, expiresAtMs }: OpenKvEntry): s
   return JSON.stringify({ openKv: key, [encoding]: encodeHex(data), ...(expiresAtMs === 0 ? {} : { expiresAtMs }) });
 }
 
-/**
- * Prints a point-in-time snapshot of all keys. In a sharded store, each page is consistent, but different pages may be
- * from different times.
- */
+/** Prints a point-in-time snapshot of all keys. In a sharded store, each shard has its own point in time. */
 async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
   const prefix = flags.text("prefix") ?? "";
   const { output, clerk } = context;
@@ -53,55 +54,57 @@ async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
   let exported = 0;
   let openKvKeys = 0;
   const openKvLines: string[] = [];
-  const print = (entries: readonly SnapshotEntry[]): void => {
-    const lines = entries.map(portable).filter((entry) => entry !== null).map(keyLine);
+  const print: Print = (entries, readAtMs) => {
+    const lines = entries.map(portable).filter((entry) => entry !== null).map((entry) => keyLine(entry, readAtMs));
     printLines(output, [...openKvLines.splice(0), ...lines]);
     read += entries.length;
     exported += lines.length;
     if (isShown) showProgress(output, total === 0 ? 1 : read / total, `${read} of ${total} keys exported`);
   };
   if (clerk instanceof Clerk) {
-    await exportSnapshot(context, clerk, prefix, print, (entry) => {
+    await printSnapshot(context, clerk, prefix, print, (entry) => {
       openKvLines.push(openKvLine(entry));
       openKvKeys++;
     });
-  } else await exportPages(context, clerk, prefix, print);
+  } else await printShards(context, clerk, prefix, print);
   if (isShown) clearProgress(output);
   const others = openKvKeys === 0 ? "" : `, and ${counted(openKvKeys, "Deno.openKv key")}`;
   if (output.isStderrTerminal) output.note(`${counted(exported, "key")} exported${others}`);
   if (exported === 0) noteWildcard(output, "export --prefix", prefix);
 }
 
-async function exportSnapshot(
+type Print = (entries: readonly SnapshotEntry[], readAtMs: number) => void;
+
+async function printSnapshot(
   context: ShellContext,
   clerk: Clerk,
   prefix: string,
-  print: (entries: readonly RangeEntry[]) => void,
+  print: Print,
   onOpenKvEntry: (entry: OpenKvEntry) => void,
 ): Promise<void> {
   // Deno.openKv keys are binary, so --prefix cannot select them.
   const options = { prefix, ttls: true, signal: context.signal, ...(prefix === "" && { onOpenKvEntry }) };
   const batches = storeCoreOf(clerk).separateCalls.snapshot(clerk, options, context.signal);
+  let readAtMs: number | undefined;
   while (!context.output.isClosed) {
     const { done, value } = await call(context, "export", prefix, () => batches.next());
-    print(done ? [] : value);
+    // All TTLs count from the moment of the snapshot, however slowly the output is read.
+    readAtMs ??= clerk.clock.wallMs();
+    print(done ? [] : value, readAtMs);
     if (done) return;
   }
 }
 
-async function exportPages(
-  context: ShellContext,
-  clerk: ShardClerk,
-  prefix: string,
-  print: (entries: readonly RangeEntry[]) => void,
-): Promise<void> {
-  let cursor: string | null = null;
-  do {
-    const from: string | null = cursor;
-    const read = (options: CallOptions): Promise<Page<RangeEntry>> =>
-      rangeWithTtls(clerk, { prefix, cursor: from, ...options });
-    const page: Page<RangeEntry> = await call(context, "export", prefix, read);
-    print(page.entries);
-    cursor = page.cursor;
-  } while (cursor !== null && !context.output.isClosed);
+async function printShards(context: ShellContext, clerk: ShardClerk, prefix: string, print: Print): Promise<void> {
+  const stop = new AbortController();
+  await using batches = exportShards(clerk, prefix, stop.signal);
+  const next = async ({ signal = context.signal }: CallOptions): ReturnType<typeof batches.next> => {
+    using _listener = addAbortListener(signal, () => stop.abort(signal.reason));
+    return await batches.next();
+  };
+  while (!context.output.isClosed) {
+    const { done, value } = await call(context, "export", prefix, next);
+    if (done) return;
+    print(value.entries, value.readAtMs);
+  }
 }

@@ -107,7 +107,7 @@ export function entriesOfShards(
       const doubts = lenient.doubts();
       if (doubts !== null) allDoubts.push(doubts);
       const wrongKeys = new Set(doubts?.keys);
-      for (const entry of entriesOfShard(shard, { prefix, ttls, nowMs: Math.max(nowMs, clusterTimeMs) })) {
+      for (const entry of entriesOfShard(shard, { prefix, ttls, nowMs }, clusterTimeMs)) {
         if (!wrongKeys.has(entry.key)) yield entry;
       }
     }
@@ -124,14 +124,20 @@ function wrongValuesError(doubts: readonly Doubts[]): WrongContentsError {
   );
 }
 
-/** Yields one shard's keys, with TTLs as of `nowMs`. An idle shard's own time may be far behind that of its group. */
+/**
+ * Yields one shard's keys, with TTLs as of `nowMs`, or of its group's time `savedMs` if that is later. An idle shard's
+ * own time may be far behind both. A lease counts as renewed at `savedMs`.
+ */
 export function* entriesOfShard(
   { store: { state }, offsetMs }: HostedShard,
   { prefix = "", ttls = false, nowMs }: Pick<SnapshotOptions, "prefix" | "ttls"> & { readonly nowMs: number },
+  savedMs: number,
 ): Generator<SnapshotEntry> {
+  const ageMs = Math.max(0, nowMs - savedMs);
+  const shardTimeMs = Math.max(savedMs + ageMs + offsetMs, state.clusterTimeMs);
   for (const [key, entry] of state.store.singlePass(prefix, endOfPrefix(prefix))) {
     const { value, version } = owned(entry);
-    const ttlMs = ttls ? exportedTtlMs(state, key, Math.max(nowMs + offsetMs, state.clusterTimeMs)) : 0;
+    const ttlMs = ttls ? exportedTtlMs(state, key, shardTimeMs, ageMs) : 0;
     yield ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
   }
 }

@@ -36,6 +36,7 @@ import { definitionOf, isSpanning, type KvQuery, queries, type SpanningQuery } f
 import { ConfigurationReader } from "../controller/configuration_reader.ts";
 import { ControllerChoice } from "./controller_choice.ts";
 import { type ShardConfiguration, shardIn, shardsWithPrefix } from "../config.ts";
+import { type ExportedBatch, ShardsExport } from "./export.ts";
 import { withFormerHistory } from "./former_history.ts";
 import { type LeaseParts, leaseParts, leasesOf, ShardsLease, withLeases } from "./lease.ts";
 import { forEachConcurrently } from "./pages.ts";
@@ -210,6 +211,11 @@ export class ShardsCore extends ClientCore {
     } finally {
       this.#unroutedCalls.delete(limits);
     }
+  }
+
+  /** Yields the keys with this prefix, each shard as of one moment; see `export.ts`. */
+  export(prefix: string, signal?: AbortSignal): AsyncGenerator<ExportedBatch> {
+    return new ShardsExport(this.#router, (shard) => this.#shard(shard).core, prefix, signal).batches();
   }
 
   /** See `ShardClerk.lease`. */

@@ -20,7 +20,7 @@ import {
   step,
 } from "../../../kv/internal.ts";
 import { printable } from "../../../raft/internal.ts";
-import type { ImportedKey } from "./entries.ts";
+import { type ImportedKey, ttlAt } from "./entries.ts";
 import { CommandFailed } from "../../common/failure.ts";
 import { call, type ShellContext } from "../../common/session.ts";
 
@@ -64,7 +64,8 @@ export class ImportedCollections {
     const problems: string[] = [];
     const folderOf = ({ key }: ImportedKey): string => key.slice(0, key.lastIndexOf("/"));
     for (const [name, records] of Map.groupBy(this.#postponed.values(), folderOf)) {
-      const then = records.map(({ key, value, ttlMs }) => step.put(key, value, { ttlMs }));
+      const nowMs = context.clerk.clock.wallMs();
+      const then = records.map((record) => step.put(record.key, record.value, { ttlMs: ttlAt(record, nowMs) }));
       try {
         await call(context, "import", "", (options) => context.clerk.transaction({ then }, options));
         records.forEach(onStored);

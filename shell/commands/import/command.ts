@@ -99,6 +99,7 @@ async function importKeys(
     await writes.end();
     input.report(output, reading, writes.done, "key", isRead);
     if (writes.expiring > 0) output.note(`Keys that expire: ${writes.expiring}`);
+    if (writes.expired > 0) output.note(`Keys that have expired, and were skipped: ${writes.expired}`);
   }
   if (writes.failures.length > 0) throw writes.failures[0];
 }

@@ -9,8 +9,11 @@ import { maxKeyBytes, maxKeyTtlMs, maxValueBytes, type OpenKvEntry } from "../..
 import { printable, quote } from "../../../raft/internal.ts";
 import { CommandFailed } from "../../common/failure.ts";
 
-/** A key to import. It has `ttlMs` if it expires. */
-export type ImportedKey = Pick<SnapshotEntry, "key" | "value" | "ttlMs">;
+/** A key to import. If it expires, it has either `ttlMs`, which counts from its import, or `expiresAtMs`. */
+export interface ImportedKey extends Pick<SnapshotEntry, "key" | "value" | "ttlMs"> {
+  /** In milliseconds since the Unix epoch. */
+  readonly expiresAtMs?: number;
+}
 
 /** An entry to import. */
 export type ImportedEntry = ImportedKey | { readonly openKv: OpenKvEntry };
@@ -65,6 +68,24 @@ export function withTtl(entry: ImportedKey, given: unknown, line: number): Impor
     return { ...entry, ttlMs };
   }
   throw lineError(line, `"ttlMs" is ${JSON.stringify(given)}; use an integer from 1 to ${maxKeyTtlMs}`);
+}
+
+/** An earlier time, in 1973, was meant in seconds or as a duration. The import would skip its key as expired. */
+const minExpiresAtMs = 1e11;
+
+/** Adds a time of expiry. With null, it adds none. */
+export function withExpiry(entry: ImportedKey, given: unknown, line: number): ImportedKey {
+  if (given === undefined || given === null) return entry;
+  if (entry.ttlMs !== undefined) throw lineError(line, 'it has both "ttlMs" and "expiresAtMs"; remove one');
+  if (typeof given === "number" && Number.isSafeInteger(given) && given >= minExpiresAtMs) {
+    return { ...entry, expiresAtMs: given };
+  }
+  throw lineError(line, `"expiresAtMs" is ${JSON.stringify(given)}; give the milliseconds since 1970, as an integer`);
+}
+
+/** Returns the TTL with which to write a key at the wall-clock time `nowMs`; undefined if it does not expire. */
+export function ttlAt({ ttlMs, expiresAtMs }: ImportedKey, nowMs: number): number | undefined {
+  return expiresAtMs === undefined ? ttlMs : Math.min(maxKeyTtlMs, Math.max(1, Math.ceil(expiresAtMs - nowMs)));
 }
 
 /** Matches the name of a field or column that seems to say when a key expires. */

@@ -3,7 +3,7 @@
  *
  * | format | keys and values |
  * |---|---|
- * | Balsa | `{"key":…,"value":…}`, with hexadecimal `"bytes"` instead of `"value"` for binary data, and `"ttlMs"` if the key expires; lines from `scan --json` also have a version |
+ * | Balsa | `{"key":…,"value":…}`, with hexadecimal `"bytes"` instead of `"value"` for binary data, and `"expiresAtMs"` or `"ttlMs"` if the key expires; lines from `scan --json` also have a version |
  * | `Deno.openKv` | `{"openKv":…}` with the key as Deno encodes it (one character per byte); see `../export.ts` |
  * | etcd | `etcdctl get -w json`: the whole response, or its entries; keys and values in base64 |
  * | Consul | `consul kv export`, or the response of `/v1/kv/?recurse`; values in base64 |
@@ -32,6 +32,7 @@ import {
   lineError,
   type OnEntry,
   recordsAdvice,
+  withExpiry,
   withTtl,
 } from "./entries.ts";
 import type { ReadOptions } from "./dialect.ts";
@@ -161,7 +162,8 @@ export class JsonReader implements ImportReader {
     if ("key" in members || ("key" in own && (!isAlone || "value" in own || "bytes" in own))) {
       this.#forms.add("");
       checkMembers(own, ownFields, line);
-      return this.#onEntry(withTtl(keyAndValue(own, found), own["ttlMs"], line), line);
+      const entry = withTtl(keyAndValue(own, found), own["ttlMs"], line);
+      return this.#onEntry(withExpiry(entry, own["expiresAtMs"], line), line);
     }
     if (!isAlone) throw lineError(line, noKey);
     const { format, path = "" } = this.#options;
@@ -263,7 +265,7 @@ function checkMembers(members: Members, known: readonly string[], line: number):
   );
 }
 
-const ownFields = ["key", "value", "bytes", "version", "ttlMs"];
+const ownFields = ["key", "value", "bytes", "version", "ttlMs", "expiresAtMs"];
 
 /** Gives the fields of Balsa's format their usual letter case. Of "key" and "Key", the second stays, and is unknown. */
 function ownMembers(members: Members): Members {

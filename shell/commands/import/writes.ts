@@ -7,7 +7,7 @@ import { Clerk, ClerkError, maxSmallTransactionOperations, type OpenKvEntry } fr
 import { CommandFailed } from "../../common/failure.ts";
 import { call, type CallOptions, type ShellContext } from "../../common/session.ts";
 import { ImportedCollections } from "./collections.ts";
-import type { ImportedEntry, ImportedKey } from "./entries.ts";
+import { type ImportedEntry, type ImportedKey, ttlAt } from "./entries.ts";
 
 /** A batch fits into a transaction of any cluster version. */
 const batchKeys = maxSmallTransactionOperations;
@@ -27,6 +27,8 @@ export class Writes {
   readonly failures: unknown[] = [];
   /** Number of written keys that expire. */
   expiring = 0;
+  /** Number of keys that were skipped, because their time of expiry has passed. */
+  expired = 0;
   readonly #collections = new ImportedCollections();
   readonly #context: ShellContext;
   readonly #maxBatches: number;
@@ -63,7 +65,9 @@ export class Writes {
   }
 
   #send(): void {
-    const keys = this.#keys;
+    const nowMs = this.#context.clerk.clock.wallMs();
+    const keys = this.#keys.filter(({ expiresAtMs = Infinity }) => expiresAtMs > nowMs);
+    this.expired += this.#keys.length - keys.length;
     const openKvEntries = this.#openKvEntries;
     this.#keys = [];
     this.#openKvEntries = [];
@@ -77,9 +81,15 @@ export class Writes {
 
   async #putKeys(keys: readonly ImportedKey[], options: CallOptions): Promise<void> {
     const { clerk } = this.#context;
+    const ttlOf = (entry: ImportedKey): number | undefined => ttlAt(entry, clerk.clock.wallMs());
     // One transaction costs both sides much less than its puts. On shards, it could not span them.
     if (clerk instanceof Clerk && keys.length > 1) {
-      const then = keys.map(({ key, value, ttlMs }) => ({ kind: "put" as const, key, value, ttlMs }));
+      const then = keys.map((entry) => ({
+        kind: "put" as const,
+        key: entry.key,
+        value: entry.value,
+        ttlMs: ttlOf(entry),
+      }));
       try {
         await clerk.transaction({ then }, options);
         return keys.forEach((entry) => this.#stored(entry));
@@ -89,7 +99,7 @@ export class Writes {
       }
     }
     await allDone(keys.map((entry) =>
-      clerk.put(entry.key, entry.value, { ...options, ttlMs: entry.ttlMs }).then(
+      clerk.put(entry.key, entry.value, { ...options, ttlMs: ttlOf(entry) }).then(
         () => this.#stored(entry),
         (error) => {
           if (!this.#collections.postpones(entry, error)) throw error;
@@ -112,7 +122,7 @@ export class Writes {
 
   #stored(entry: ImportedKey): void {
     this.#collections.stored(entry);
-    if (entry.ttlMs !== undefined) this.expiring++;
+    if ((entry.ttlMs ?? entry.expiresAtMs) !== undefined) this.expiring++;
     this.done++;
   }
 }

@@ -95,7 +95,8 @@ Deno.test("shards: one-shot commands work as on an unsharded store, and a killed
     assertEquals(await outputOf("get", ...to, "color"), { code: 0, text: "-green\n" });
     const lines = ["k1", "k2", "k3"].map((key) => `{"key":"${key}","value":"v"}\n`).join("");
     assertEquals(await outputOn(lines, "import", ...to), { code: 0, text: "3 keys imported\n" });
-    assertEquals(await outputOf("export", ...to, "--prefix", "k"), { code: 0, text: lines });
+    const exported = await outputOf("export", ...to, "--prefix", "k");
+    assertEquals([exported.code, exported.text.split(/^/m).sort().join("")], [0, lines]);
     for (const children of store.groups.values()) for (const { pid } of children) Deno.kill(pid, "SIGKILL");
     // The command waits for the restarted servers, and may print a note about the wait after the result.
     assertMatch((await outputOf("scan", ...to, "--count")).text, /^4\n/);

@@ -53,7 +53,8 @@ Deno.test("disk export: prints the keys before a time or an entry, and changes n
     const files = await filesOf(directory);
     const { entries, notes } = await exported(directory, "--before", time, "--prefix", "users/");
     assertEquals(entries.map(({ key, value }) => [key, value]), [["users/a", "1"], ["users/b", "2"]]);
-    assert(entries[1].ttlMs > 0 && entries[1].ttlMs <= 600_000 && !("ttlMs" in entries[0]));
+    const remainingMs = entries[1].expiresAtMs - Date.now();
+    assert(remainingMs > 0 && remainingMs <= 600_000 && !("expiresAtMs" in entries[0]));
     assertMatch(
       notes,
       /reaches from the cluster's start to entry \d+ \(20.*\)\. The keys are as of entry \d+ \(.*\)\.$/,

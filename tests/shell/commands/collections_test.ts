@@ -162,7 +162,7 @@ slow.test("every query survives a backup, and an export into shards; restricted 
   const sharded = stack.use(new ShardClerk(controllers));
   await importText(sharded, exported);
   await assertQueries(sharded);
-  const withoutTags = (text: string) => text.replaceAll(/tag\\":\\"\w+/g, "");
+  const withoutTags = (text: string) => text.replaceAll(/tag\\":\\"\w+/g, "").split("\n").sort();
   assertEquals(withoutTags(await run(sharded, "export")), withoutTags(exported));
   assertEquals(await run(sharded, "collections"), await run(clerk, "collections"));
   assertStringIncludes(await importText(sharded, oldExport(users, "w"), 1), "needs a hash tag");

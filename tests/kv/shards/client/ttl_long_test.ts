@@ -1,12 +1,15 @@
 /** Keys with a TTL in a sharded store, in virtual time. */
 import { assertAlmostEquals, assertEquals } from "@std/assert";
 import { entriesOfShards } from "../../../../kv/shards/backup/file.ts";
-import { rangeWithTtls } from "../../../../kv/shards/client/clerk.ts";
+import { exportShards, type ShardClerk } from "../../../../kv/shards/client/clerk.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 import { configuration, configureAll, Group, transfer } from "../some_groups.ts";
 
 const keys = Array.from({ length: 20 }, (_, at) => `key ${String(at).padStart(2, "0")}`);
+
+const exported = async (clerk: ShardClerk, prefix?: string) =>
+  (await Array.fromAsync(exportShards(clerk, prefix))).flatMap(({ entries }) => entries);
 
 Deno.test("shards: TTLs move with their shards, are in exports and backups, and end without a client", async () => {
   await inWorld({ groups: [1, 2], maxRaftState: 2_000 }, async (world, simulation) => {
@@ -17,7 +20,7 @@ Deno.test("shards: TTLs move with their shards, are in exports and backups, and 
     await Promise.all(keys.map((key) => clerk.put(key, "", { ttlMs: 60_000 })));
     await controller.join(world.groups(2));
     await world.settled(numberOf(await controller.leave([1])), [1, 2]);
-    const { entries } = await rangeWithTtls(clerk);
+    const entries = await exported(clerk);
     const saved = await Array.fromAsync(entriesOfShards(await world.saveShards(), { ttls: true }));
     for (const found of [entries, saved]) {
       assertEquals(
@@ -69,8 +72,8 @@ Deno.test("shards: ttl(), exports and backups give the true remainder for an idl
     const endMs = simulation.nowMs + 200_000;
     const assertRemainders = async (): Promise<void> => {
       const saved = await Array.fromAsync(entriesOfShards(await world.saveShards(), { prefix: "b", ttls: true }));
-      const { entries: [exported] } = await rangeWithTtls(clerk, { prefix: "b" });
-      for (const ttlMs of [await clerk.ttl("b"), exported?.ttlMs, saved[0]?.ttlMs]) {
+      const [live] = await exported(clerk, "b");
+      for (const ttlMs of [await clerk.ttl("b"), live?.ttlMs, saved[0]?.ttlMs]) {
         assertAlmostEquals(ttlMs ?? 0, endMs - simulation.nowMs, 1_000);
       }
     };

@@ -3,7 +3,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { coreOf } from "../../../../kv/client/core.ts";
 import { type Clerk, ClerkError, type Page, type ShardClerk } from "../../../../kv/mod.ts";
-import { rangeWithTtls } from "../../../../kv/shards/client/clerk.ts";
+import { expectAnswer } from "../../../../kv/client/results.ts";
 import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { inWorld } from "../in_world.ts";
@@ -30,7 +30,10 @@ const calls: Record<string, (clerk: AnyClerk) => Promise<unknown>> = {
   "range, between keys": (clerk) => clerk.range({ from: "docs/105", to: "docs/125" }).then(pageOf),
   "range, empty": (clerk) => clerk.range({ prefix: "none" }).then(pageOf),
   "range, invalid limit": (clerk) => clerk.range({ limit: 20_000 }).catch(String),
-  "export": (clerk) => (coreOf(clerk).isSharded ? rangeWithTtls(clerk) : clerk.range()).then(pageOf),
+  "range with TTLs": (clerk) => {
+    const page = { prefix: "", from: "", to: null, cursor: null, limit: 1_000, reverse: false, keysOnly: false };
+    return coreOf(clerk).ask({ kind: "rangeWithTtls", ...page }, {}, (it) => pageOf(expectAnswer("rangeWithTtls", it)));
+  },
   "keys": (clerk) => clerk.keys().then(pageOf),
   "list": (clerk) => clerk.list({ prefix }).then(pageOf),
   "list, without values": (clerk) => clerk.list({ prefix, values: false }).then(pageOf),
