@@ -9,7 +9,6 @@ import { shellWord } from "../common/errors/advice.ts";
 import { codeOfReadError, mayBeKey, minKeyLength } from "../common/errors/secrets.ts";
 import { decodeText, TextError } from "../common/encoding/text.ts";
 import type { Network } from "../common/ports/network.ts";
-import { nodeCrypto } from "../common/platform/builtins.ts";
 import { type NodeKey, withNodeKey } from "../wire/node_proof.ts";
 import { type NodeOptions, NodeOptionsError } from "./options.ts";
 import type { Platform } from "./platform.ts";
@@ -43,16 +42,15 @@ export function exposureOfKey(path: string): string | null {
   return isExposed ? `every user may read the node key, and so act as a node; run: chmod 600 ${shellWord(path)}` : null;
 }
 
-/** Returns the key for a platform. A platform's `Random` may be predictable, so only a simulation draws nonces from it. */
-export function keyOn({ network, random }: Randomized, secret: string): Pick<NodeKey, "secret" | "newNonce"> {
-  const newNonce = (): string =>
-    network.isSimulated ? String(Math.floor(random.next() * 2 ** 52)) : nodeCrypto().randomBytes(16).toString("hex");
-  return { secret, newNonce };
+/** Returns a platform's source of nonces. Its `Random` may be predictable, so only a simulation draws from that. */
+export function noncesOf({ network, random }: Randomized): NodeKey["newNonce"] {
+  return () => network.isSimulated ? String(Math.floor(random.next() * 2 ** 52)) : crypto.randomUUID();
 }
 
 /** Returns the network of a tool that acts as a node. With a key, it talks only to nodes that prove the same key. */
 export function networkOfTool(options: Pick<NodeOptions, "nodeKey" | "tls">, platform: Randomized): Network {
   const { network } = platform;
   const secret = readNodeKey(options);
-  return secret === undefined ? network : withNodeKey(network, { ...keyOn(platform, secret), isDemanded: () => true });
+  if (secret === undefined) return network;
+  return withNodeKey(network, { secret, newNonce: noncesOf(platform), isDemanded: () => true });
 }

@@ -4,13 +4,14 @@
  * tokens therefore work from end to end. When either connection closes, so does the other.
  *
  * Invariants:
- * - **A relayed client has exactly its own rights.** The leader gets its token, and never takes it for a node unless
- *   it is one: the relay proves the node key only for a client that has. Of the requests about members, only an
- *   operator's are relayed. The leader counts the connection toward the limit of the client's host.
+ * - **A relayed client has exactly its own rights.** The leader gets its token or its proof, and never takes it for a
+ *   node unless it is one: the relay proves the node key only for a client that has, or that will prove a token. Of the
+ *   requests about members, only an operator's are relayed. The leader counts the connection toward the limit of the
+ *   client's host.
  * - **One hop, to this node's leader**, at the address of the open peer link. The client names neither.
  * - **Only a voter relays.** It could become the leader anyway, whereas a firewall may rely on a non-voter to take no
  *   writes.
- * - **A token crosses only TLS or loopback**, which `dial` checks for both hops.
+ * - **A token is used only over TLS or loopback**, which `dial` checks for both hops.
  * - **A connection holds at most {@link maxQueuedBytes} and one read in each direction**, and counts twice toward
  *   `maxConnections`.
  *
@@ -83,7 +84,9 @@ export class Relay {
       frame: () => client.close("it did not wait for the reply to its hello"),
       closed: () => clientLeft.abort(),
     }, () => true);
-    const outcome = await dial(client.hasProvenKey ? network : withNodeKey(network, undefined), target.address, {
+    // The leader accepts a proof for this node's address only from a node.
+    const provesKey = client.hasProvenKey || hello.dialled !== undefined;
+    const outcome = await dial(provesKey ? network : withNodeKey(network, undefined), target.address, {
       hello: relayedHello(hello, client, target.id),
       clock,
       limits,
@@ -101,12 +104,12 @@ export class Relay {
     if (client.isOpen) decline(outcome?.kind === "refused" ? outcome.reason : undefined);
   }
 
-  #join(accepted: AcceptedConnection, { role }: Hello, leader: Connection, leaderId: NodeId): void {
+  #join(accepted: AcceptedConnection, { role, dialled }: Hello, leader: Connection, leaderId: NodeId): void {
     const { clock } = this.#options;
     const { connection: client, limits } = accepted;
     const toLeader = new Pipe(client, leader, clock, limits.drainPollMs);
     const toClient = new Pipe(leader, client, clock, limits.drainPollMs);
-    const pass = role === "member" ? this.#operatorFilter(accepted, toLeader) : toLeader.pass;
+    const pass = role === "member" ? this.#operatorFilter(accepted, toLeader, dialled !== undefined) : toLeader.pass;
     const leaderCheck = this.#closeAfterLeaderChange(leader, leaderId);
     let requestedMs = clock.monotonicMs();
 
@@ -127,16 +130,25 @@ export class Relay {
     });
   }
 
-  /** Returns a function that passes pings and an operator's requests on, and closes the connection at anything else. */
-  #operatorFilter({ connection, limits }: AcceptedConnection, toLeader: Pipe): (bytes: Uint8Array) => void {
+  /**
+   * Returns a function that passes on pings, an operator's requests, and the proof of a token if one comes first. It
+   * closes the connection at anything else.
+   */
+  #operatorFilter(
+    { connection, limits }: AcceptedConnection,
+    toLeader: Pipe,
+    beginsWithProof: boolean,
+  ): (bytes: Uint8Array) => void {
     const frames = new FrameAssembler(limits.maxClientFrameBytes);
+    let awaitsProof = beginsWithProof;
     return (bytes) => {
       frames.feed(bytes);
       for (let item = frames.next(); item !== null; item = frames.next()) {
-        if (!isPing(item) && !this.#options.isOperatorRequest(item)) {
+        if (!isPing(item) && !awaitsProof && !this.#options.isOperatorRequest(item)) {
           frames.stop();
           return connection.close("only an operator's requests are relayed");
         }
+        awaitsProof &&= isPing(item);
         toLeader.pass(frameOf(item));
       }
       if (frames.problem !== null) connection.close(`it sent ${frames.problem.description}`);

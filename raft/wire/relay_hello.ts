@@ -5,7 +5,8 @@
  * client to voter   hello       targetNodeId  "#leader", which is no member's id
  * voter to leader   hello       targetNodeId  the leader's member id, so the connection is not relayed again
  *                               address       "relayed for HOST:PORT", the client's address
- *                               token         the client's; "." if it has neither a token nor a node's certificate
+ *                               token         the client's; "." if it has sent none, and is no node
+ *                               dialled       the client's. Its proof then passes through like a request
  * voter to client   helloReply  message       the leader's address; all other fields are those of the leader's reply
  * ```
  *
@@ -23,7 +24,7 @@ import { wireLimits } from "./limits.ts";
 /** The `targetNodeId` with which a client asks for the leader. */
 export const leaderTarget = "#leader";
 
-/** Stands for a missing token, because the relaying node's certificate gives all rights to a caller without one. */
+/** Stands for a missing token, because the relay's certificate or key gives all rights to a caller without one. */
 const noToken = ".";
 
 const relayMark = "relayed for ";
@@ -38,7 +39,7 @@ type Remote = Pick<Connection, "isOnlyClient" | "remoteAddress"> & Partial<Pick<
 
 /** Returns the hello that a relaying node sends to the leader for a client. */
 export function relayedHello(hello: Hello, client: Remote, leader: NodeId): Hello {
-  const { version, clusterName, role } = hello;
+  const { version, clusterName, role, dialled } = hello;
   return {
     ...anonymousHello,
     version,
@@ -48,8 +49,14 @@ export function relayedHello(hello: Hello, client: Remote, leader: NodeId): Hell
     // In requests about members, an id would make the leader dial the sender's address.
     nodeId: role === "client" ? hello.nodeId : "",
     address: relayMark + client.remoteAddress,
-    token: client.isOnlyClient === true ? hello.token || noToken : hello.token,
+    token: client.isOnlyClient === true || dialled !== undefined ? hello.token || noToken : hello.token,
+    dialled,
   };
+}
+
+/** Whether a hello is marked as one that a node has passed on. Any caller can claim that. */
+export function isRelayedHello({ address }: Hello): boolean {
+  return address.startsWith(relayMark);
 }
 
 /** Returns who has sent a hello, directly or through a relay. */
@@ -57,12 +64,12 @@ export function callerOf(hello: Hello, { isOnlyClient, hasProvenKey, remoteAddre
   const { token = "" } = hello;
   const isProven = isOnlyClient === false || hasProvenKey === true;
   const isFromNode = isProven || (isOnlyClient === undefined && hello.nodeId !== "");
-  const isRelayed = hello.address.startsWith(relayMark) && isOnlyClient !== true;
+  const isRelayed = isRelayedHello(hello) && isOnlyClient !== true;
   if (!isRelayed) return { token, isNode: isFromNode, isProven, address: remoteAddress };
   const address = hello.address.slice(relayMark.length);
   return {
     token: token === noToken ? "" : token,
-    // With any token, the certificate is only the relay's.
+    // With any token, the certificate or the node key is only the relay's.
     isNode: isFromNode && token === "",
     isProven,
     address: plainAddress.test(address) ? address : "an unknown address",

@@ -95,7 +95,7 @@ export function readIdentity(
   if (formProblem !== null) throw new UsageError(`Cannot use the token: ${formProblem}`);
   const problem = cleartextProblem(servers, tls);
   if (problem === null) return { tls, token };
-  throw new UsageError(`Cannot send the token: ${problem}; add --tls-cert, --tls-key and --tls-ca`);
+  throw new UsageError(`Cannot use the token: ${problem}; add --tls-cert, --tls-key and --tls-ca`);
 }
 
 /** Default address of the first server of `balsa start`, and of a single `balsa node`. */

@@ -226,7 +226,7 @@ export class ShardedWorld {
   /** Returns a backup of all shards. */
   async saveShards(signal?: AbortSignal, token?: string): Promise<ShardsBackup> {
     const platform = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
-    await using controller = this.controller();
+    await using controller = this.controller(this.controllers, token);
     const { chunks, ...origin } = await stateOfShards(controller, { platform, token, ...signal && { signal } });
     const bytes = new CborWriter();
     for await (const chunk of chunks) bytes.raw(chunk);

@@ -20,6 +20,12 @@ export function hasTokenForm(text: string): boolean {
   return /^[\w-]{1,64}\.[\w-]{1,128}$/.test(text);
 }
 
+/** Returns a token's name, and the UTF-8 of its secret. A string without a dot may be a secret, so it has no name. */
+export function splitToken(text: string): { readonly name: string; readonly secret: Uint8Array } {
+  const [first = "", second] = text.split(".", 2);
+  return { name: second === undefined ? "" : first, secret: new TextEncoder().encode(second ?? first) };
+}
+
 /** Returns the token in the value of an `Authorization` header, or "" if it has none. */
 export function bearerToken(header: string): string {
   return trimToken(/^Bearer +(.+)$/i.exec(header)?.[1] ?? "");

@@ -38,6 +38,12 @@ Deno.test("node proof: an offer names the socket that was reached", () => {
     ["127.0.0.2:7001", "127.0.0.2", address, false],
     ["db:7001", "10.0.0.1", "0.0.0.0:7001", true],
     ["db:17001", "10.0.0.1", "0.0.0.0:7001", false],
+    ["localhost:7001", "127.0.0.1", "0.0.0.0:7001", true],
+    ["localhost:7001", "::1", "0.0.0.0:7001", false],
+    ["localhost:7001", "::1", "[::]:7001", true],
+    ["localhost:7001", "127.0.0.1", "[::1]:7001", false],
+    ["localhost:7001", "127.0.0.1", "127.0.0.1:8001", true],
+    ["localhost:7001", "::1", "127.0.0.1:8001", false],
     ["gateway:9", "10.0.0.9", "10.0.0.1:7001", true],
   ] as const;
   for (const [dialled, ip, bound, isAnswered] of cases) {
@@ -77,4 +83,20 @@ Deno.test("node key: a missing or short file is refused", () => {
   Deno.writeFileSync(nodeKey, new Uint8Array([...new TextEncoder().encode("start"), ...new Uint8Array(32).fill(0xfc)]));
   const advice = "Give the file that the other nodes use, or create one with: balsa node-key FILE";
   assertThrows(() => readNodeKey({ nodeKey }), NodeOptionsError, `${nodeKey} is not UTF-8 text. ${advice}`);
+});
+
+Deno.test("node proof: a node that advertises localhost is proven through a forwarder on both of its addresses", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const { network, clock } = simulation.process("n1").start();
+    const names = { clusterName: "balsa", nodeId: "n1", aliases: () => ["localhost:9"] };
+    await WireListener.listen(withNodeKey(network, key), address, { ...names, clock, onClient() {} });
+    const routes = tunnelled(simulation.process("n2").start().network, { "localhost:9": address });
+    const resolve = () => Promise.resolve({ ips: ["::1", "127.0.0.1"], problem: "" });
+    for (const firstIp of [0, 1]) {
+      const options = { hello: anonymousHello, clock, limits: wireLimits, timeoutMs: 1_000, firstIp };
+      const { connection } = await dial(withNodeKey({ ...routes, resolve }, key), "localhost:9", options);
+      assert(connection.hasProvenKey);
+    }
+  });
 });

@@ -140,7 +140,7 @@ slow.test("relay: a call's error says that its token needs TLS between the nodes
     await new MembersClient([peers.n1], { network, clock }).lead("n1");
     const entry = "127.0.0.1:7001";
     const options = { network: tunnelled(network, { [entry]: peers.n2 }), clock, token: "app.1", timeoutMs: 3_000 };
-    const cause = `${entry} cannot relay: Cannot send a token to ${peers.n1} without TLS`;
+    const cause = `${entry} cannot relay: Cannot use a token at ${peers.n1} without TLS`;
     await assertRejects(() => cluster.client("client", options, [entry]).put("k", "v"), Error, cause);
     await assertRejects(() => new MembersClient([entry], options).list(), Error, cause);
   }, { timeoutMs: 60_000 });

@@ -22,7 +22,7 @@ const usageErrors: readonly (readonly [words: string, message: string])[] = [
   ["token add ops --admin --prefix a --servers 127.0.0.1:1", "leave the prefix out, or admin"],
   ["token add ops --admin --servers 192.0.2.1:1", "tokens beyond this machine need TLS"],
   ["get k --token ops --servers 127.0.0.1:1", "it is not of the form that balsa token add prints"],
-  [`get k --token ${someToken} --servers 127.0.0.1:1,192.0.2.1:1`, "on its way to 192.0.2.1:1"],
+  [`get k --token ${someToken} --servers 127.0.0.1:1,192.0.2.1:1`, "the connection to 192.0.2.1:1"],
 ];
 
 for (const [words, message] of usageErrors) {

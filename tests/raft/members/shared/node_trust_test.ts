@@ -3,6 +3,7 @@ import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/
 import { type KvServer, MembersClient, NodeOptionsError, type Platform, TokensClient } from "../../../../mod.ts";
 import { ShardClerk, ShardTokens } from "../../../../kv/mod.ts";
 import { overrideThresholds } from "../../../../raft/common/hooks/thresholds.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { NodeClient, refused } from "../../../../raft/members/shared/protocol.ts";
 import { RaftNode } from "../../../../raft/node/node.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
@@ -326,7 +327,7 @@ slow(test)(
     await assertRejects(() => membersOf(cluster, token).finishUpgrade(), Error, "has not; start it with");
     await restart(cluster, "n3", { version: undefined });
     await simulation.sleep(1_000);
-    assertEquals(await membersOf(cluster, token).finishUpgrade(), 12);
+    assertEquals(await membersOf(cluster, token).finishUpgrade(), currentVersion);
   },
 );
 

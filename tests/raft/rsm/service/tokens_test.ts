@@ -97,5 +97,8 @@ Deno.test("tokens: sending a token to another machine requires TLS", () => {
   const tls = { cert: "c", key: "k", ca: "a" };
   assertEquals(cleartextProblem(["127.0.0.1:1", "localhost:1", "[::1]:1"], undefined), null);
   assertEquals(cleartextProblem(["10.0.0.1:1"], tls), null);
-  assertStringIncludes(cleartextProblem(["127.0.0.1:1", "10.0.0.1:7"], undefined) ?? "", "on its way to 10.0.0.1:7");
+  assertStringIncludes(
+    cleartextProblem(["127.0.0.1:1", "10.0.0.1:7"], undefined) ?? "",
+    "the connection to 10.0.0.1:7",
+  );
 });

@@ -188,7 +188,7 @@ Deno.test("access: a token is never sent unencrypted to another machine", async 
   await using _server = await KvServer.start(node);
   await using clerk = new Clerk([listen], { network, token: "ops.secret", timeoutMs: 300 });
   const { message } = await assertRejects(() => clerk.get("color"), ClerkError);
-  assertStringIncludes(message, "Cannot send a token to 10.0.0.1:1 without TLS: it could be read in transit");
+  assertStringIncludes(message, "Cannot use a token at 10.0.0.1:1 without TLS: others could take over the connection");
   await using tokens = new TokensClient([listen], { network });
   await assertRejects(() => tokens.add({ ...none, name: "ops", admin: true }), CallError, "need TLS");
   await using other = new Clerk([listen], { network });
