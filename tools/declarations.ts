@@ -7,7 +7,7 @@ import * as fs from "node:fs";
 import { dirname, join, relative } from "node:path";
 // TypeScript 7 has no compiler API. This import comes first, so that rollup-plugin-dts gets this version as its peer.
 import ts from "npm:typescript@6.0.3";
-import { rollup, type RollupBuild } from "npm:rollup@4.71.1";
+import { rollup, type RollupBuild } from "npm:rollup@5.2.1";
 import { dts } from "npm:rollup-plugin-dts@6.5.1";
 import { rootPath } from "./targets.ts";
 

@@ -5,7 +5,7 @@
  */
 import Slugger from "npm:github-slugger@2.0.0";
 import { Marked, Renderer } from "npm:marked@18.4.6";
-import { parse } from "npm:node-html-parser@9.1.4";
+import { parse } from "npm:node-html-parser@9.1.5";
 import { codeBlock } from "./site_code.ts";
 
 /** A link, with its label as plain text. */

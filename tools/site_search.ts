@@ -4,7 +4,7 @@
  * @module
  */
 import MiniSearch from "npm:minisearch@7.3.1";
-import { HTMLElement, parse } from "npm:node-html-parser@9.1.4";
+import { HTMLElement, parse } from "npm:node-html-parser@9.1.5";
 import { indexOptions, indexVariable, type Passage } from "../web/search_index.ts";
 import type { Content, Link } from "./site_markdown.ts";
 
