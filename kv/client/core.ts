@@ -62,6 +62,8 @@ export type LongPollOptions = ServiceWaitOptions & Pick<InternalCallOptions, "is
  */
 export abstract class ClientCore implements ClosableClient {
   abstract readonly isSharded: boolean;
+  /** The id of the store that the client uses; empty until that has answered. A restore or a recovery changes it. */
+  abstract readonly storeId: string;
   readonly clock: Clock;
   readonly random: Random;
   /** The default timeout of a call, in milliseconds. */

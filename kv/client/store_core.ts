@@ -101,6 +101,10 @@ export class StoreCore extends ClientCore {
     this.separateCalls = new SeparateCalls(this, this.#service, options);
   }
 
+  override get storeId(): string {
+    return this.#service.intendedCluster.clusterId;
+  }
+
   override execute<Result>(
     operation: Operation,
     options: WriteOptions,

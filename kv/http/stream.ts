@@ -7,7 +7,8 @@
  *    buffers at most one batch of changes.
  * 2. **A stream has one end, which frees its watch, timer and listeners at once.** The causes are: the client cancels,
  *    or reads nothing for {@link stalledMs}; the cluster does not answer for the timeout; the events end or fail; the
- *    Clerk begins to close, or its server without a port is gone. None of them waits for the client.
+ *    Clerk begins to close, moves on to a restored store, or its server without a port is gone. None of them waits for
+ *    the client.
  * 3. **It ends between two events, and never with an error.** An error would be uncaught in a Node server that uses
  *    `pipe`. Nor would it help: Deno and Bun keep a connection whose socket is full, however its body ends. Only the
  *    deadline of a close bounds a web server's wait for such a connection.
@@ -15,6 +16,7 @@
  *
  * @module
  */
+import type { EventIds } from "./event_ids.ts";
 import { safeHeaders } from "./replies.ts";
 import type { Clerk } from "../client/clerk.ts";
 import { coreOf } from "../client/core.ts";
@@ -46,6 +48,8 @@ export interface Feed {
   watch?: Watch;
   /** The first index that the watch reports; undefined until the client may resume from the watch's position. */
   startIndex?: number | undefined;
+  /** The ids of the watch's store; set together with `startIndex`. */
+  ids?: EventIds | undefined;
 }
 
 /** What an {@link EventBody} sends, and when it ends. */
@@ -131,11 +135,11 @@ export class EventBody {
 
   /** After an error the stream just ends, because its status has been sent. */
   async #fetch(): Promise<void> {
-    const { events, stop } = this.#source;
+    const { events, feed, stop } = this.#source;
     this.#isFetching = true;
     const result = await events.next().catch(() => null);
     this.#isFetching = false;
-    if (result?.done === false) this.#send(result.value);
+    if (result?.done === false && !feed.ids?.isOutdated) this.#send(result.value);
     else stop.abort();
   }
 
@@ -159,7 +163,7 @@ export class EventBody {
     const dueMs = feed.watch ? progressOf(feed.watch).dueMs : feed.reader?.dueMs() ?? startedMs;
     // A watch retries without limit. Ending the stream lets the client move to another node.
     const outageMs = dueMs + timeoutMs;
-    if (nowMs >= outageMs || mustEnd()) return stop.abort();
+    if (nowMs >= outageMs || feed.ids?.isOutdated || mustEnd()) return stop.abort();
     if (nowMs >= this.#turnEndMs) {
       if (this.#turn === "client") return stop.abort();
       this.#send(keepalive(feed));
@@ -181,9 +185,9 @@ export class EventBody {
  * Returns a keepalive. A block without data moves the last event id of an `EventSource`, and fires no event. So a watcher
  * of quiet keys can resume after any time.
  */
-function keepalive({ watch, startIndex }: Feed): string {
+function keepalive({ watch, startIndex = Infinity, ids }: Feed): string {
   const index = (watch && progressOf(watch).index) ?? 0;
-  return startIndex === undefined || index <= startIndex ? ":\n\n" : `:\nid: ${index - 1}\n\n`;
+  return ids === undefined || index <= startIndex ? ":\n\n" : `:\nid: ${ids.of(index - 1)}\n\n`;
 }
 
 /** It avoids `instanceof`, because a program's Clerk may come from a bundle, and this module from the sources. */

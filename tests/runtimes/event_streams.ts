@@ -93,7 +93,7 @@ Deno.test("eventStream: tabs follow and resume, a closed one leaves no watch, an
   await clerk.put("scores/ada", "1");
 
   const first = await open(web);
-  await first.shows(/^retry: 1000\n\nid: \d+\ndata: \[{"kind":"snapshot".*"scores\/ada".*\n\n/);
+  await first.shows(/^retry: 1000\n\nid: \d+@\d+\ndata: \[{"kind":"snapshot".*"scores\/ada".*\n\n/);
   await clerk.put("scores/ada", "zwölf");
   await first.shows(/"kind":"put".*"zwölf".*\n\n/);
   assertEquals(watches(), 1);
@@ -101,8 +101,8 @@ Deno.test("eventStream: tabs follow and resume, a closed one leaves no watch, an
   const head = await open(web, {}, "HEAD");
   await until("no watch", () => head.hasEnded && watches() === 0);
 
-  const resumed = await open(web, { "last-event-id": /^id: (\d+)$/m.exec(first.text)![1] });
-  await resumed.shows(/^retry: 1000\n\nid: \d+\ndata: \[{"kind":"put".*"zwölf"/);
+  const resumed = await open(web, { "last-event-id": /^id: (.+)$/m.exec(first.text)![1] });
+  await resumed.shows(/^retry: 1000\n\nid: \d+@\d+\ndata: \[{"kind":"put".*"zwölf"/);
   const lateAnswered = Promise.withResolvers<void>();
   const closed = server.close({ graceMs: 10_000, waitFor: lateAnswered.promise.then(() => web.shutdown()) });
   const late = await open(web);

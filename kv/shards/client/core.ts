@@ -112,6 +112,10 @@ export class ShardsCore extends ClientCore {
     this.#spanning = new SpanningReads(this.#router, (shard) => this.#shard(shard).core);
   }
 
+  override get storeId(): string {
+    return this.#router.configuration?.store ?? "";
+  }
+
   override execute<Result>(
     operation: Operation,
     options: WriteOptions,

@@ -105,7 +105,7 @@ export class StreamedText implements AsyncDisposable {
       const blocks = (rest + text).split("\n\n");
       rest = blocks.pop() ?? "";
       for (const block of blocks) {
-        const [, id, data] = /^id: (\d+)\ndata: (.*)$/m.exec(block) ?? [];
+        const [, id, data] = /^id: (.+)\ndata: (.*)$/m.exec(block) ?? [];
         if (id === undefined || data === undefined) continue;
         this.#lastId = id;
         this.#seen.push(...JSON.parse(data));

@@ -29,7 +29,7 @@ for (const [name, withStore] of Object.entries(stores)) {
     let expected = retry;
     for (const count of [1, 2, 1]) {
       const events = await Array.fromAsync({ length: count }, async () => (await watch.next()).value!);
-      expected += `id: ${events[0]!.index}\ndata: ${JSON.stringify(events)}\n\n`;
+      expected += `id: ${events[0]!.index}@${tab.ids[0]!.split("@")[1]}\ndata: ${JSON.stringify(events)}\n\n`;
     }
     assertEquals(tab.text, expected);
   });
@@ -49,7 +49,11 @@ for (const [name, withStore] of Object.entries(stores)) {
   });
 
   test("an id that the store has not issued gets a snapshot", async (_, clerk) => {
-    for (const lastId of ["", "one", "-1", "1.1", "1e3", "9".repeat(15), "9".repeat(400)]) {
+    const tab = new Tab(clerk);
+    await tab.receive(1);
+    const [index, tag] = tab.ids[0]!.split("@");
+    const positions = ["", "one", "-1", "1.1", "1e3", "9".repeat(15), "9".repeat(400)];
+    for (const lastId of [...positions, ...positions.map((position) => `${position}@${tag}`), index, `${index}@1`]) {
       assertEquals(await new Tab(clerk, tagged, lastId).receive(1), ["snapshot a=1"], lastId);
     }
   });
@@ -60,7 +64,7 @@ for (const [name, withStore] of Object.entries(stores)) {
     await clerk.put("{s}other", "unseen");
     await store.simulation.sleep(2 * stalledMs + 100);
     assertEquals([tab.hasEnded, tab.text.match(/^:$/gm)?.length], [false, 12]);
-    assertGreater(Number(tab.ids.at(-1)), Number(tab.ids[0]));
+    assertGreater(parseInt(tab.ids.at(-1)!), parseInt(tab.ids[0]!));
     await clerk.put("{s}/a", "2");
     assertEquals(await new Tab(clerk, tagged, tab.ids.at(-2)).receive(1), ["a=2"]);
   });
@@ -139,7 +143,7 @@ for (const [name, withStore] of Object.entries(stores)) {
   });
 
   test("a cancelled stream frees its watch and timers at once, and an unread one has none", async (store, clerk) => {
-    const tabs = () => [new Tab(clerk), new Tab(clerk, tagged, "1")];
+    const tabs = () => [new Tab(clerk), new Tab(clerk, tagged, "1@1")];
     await Promise.all(tabs().map((tab) => tab.close()));
     await store.simulation.sleep(2 * noticeMs);
     const timers = countTimers(clerk);
@@ -205,7 +209,9 @@ Deno.test("eventStream: a tab whose next change is not in the history gets a sna
     const clerk = store.clerk();
     await clerk.put("{s}/a", "1");
     await assertRejects(() => clerk.watch(tagged, { fromIndex: 2 }).next(), CompactedError);
-    assertEquals(await new Tab(clerk, tagged, "1").receive(1), ["snapshot a=1"]);
+    const tab = new Tab(clerk);
+    await tab.receive(1);
+    assertEquals(await new Tab(clerk, tagged, tab.ids[0]!.replace(/^\d+/, "1")).receive(1), ["snapshot a=1"]);
   }));
 
 Deno.test("eventStream: a keepalive has no id while the store stands still", () =>

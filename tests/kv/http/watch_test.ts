@@ -58,7 +58,7 @@ Deno.test("http: an idle watch sends comments, and ends when its client stops re
     await simulation.sleep(100);
     await client.api.close();
     await reading;
-    assert(/\n:\n(id: \d+\n)?\nevent: put\n/.test(text), text);
+    assert(/\n:\n(id: \d+@\d+\n)?\nevent: put\n/.test(text), text);
   }));
 
 Deno.test("http: a watch fails with 503 if no node answers", () =>
@@ -94,8 +94,8 @@ async function assertKeepaliveAdvances(client: ApiClient, simulation: Simulation
   const stream = collect(await client.open("GET /v1/watch?key=quiet"));
   for (let count = 0; count < 40; count++) await client.send(`PUT /v1/kv/other${count}`, "1");
   await simulation.sleep(16_000);
-  const [first, last] = [...stream.text.matchAll(/^id: (\d+)$/gm)].map(([, id]) => Number(id));
-  assert(Number(last) > Number(first), stream.text);
+  const [first, last] = [...stream.text.matchAll(/^id: (.+)$/gm)].map(([, id]) => id);
+  assert(parseInt(last!) > parseInt(first!), stream.text);
   await client.send("PUT /v1/kv/quiet", "next");
   const resumed = await take(await client.open("GET /v1/watch?key=quiet", { "last-event-id": `${last}` }), 2);
   assertEquals(resumed.map(({ event, data }) => [event, data.value]), [["start", undefined], ["put", "next"]]);
