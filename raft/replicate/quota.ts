@@ -17,8 +17,9 @@
  * 7. Migrations and new fields are never refused, because all other commands may be waiting for them.
  * 8. What the leader holds twice, in its speculative copy and in the committed state, is bounded by bytes.
  *
- * Not counted: the program's own memory, sessions, and overwritten values that a snapshot, a backup or the download of
- * a `connect()` client still refers to.
+ * Not counted: the program's own memory, sessions, and overwritten values that a view still refers to. Those of a full
+ * state are limited to about an eighth of it: a snapshot slows the writes (`view_stream.ts`), and a backup (`views.ts`)
+ * or the download of a `connect()` client (`transfers.ts`) ends.
  *
  * @module
  */
@@ -31,8 +32,12 @@ import type { Growth } from "./state/size.ts";
 
 const mebibyte = 2 ** 20;
 
-/** The heap that a node needs besides its state, and the share of the rest that leaves the collector enough space. */
-const heapUse = { programBytes: 20 * mebibyte, liveShare: 0.8 };
+/**
+ * The heap that a node needs besides its state, and the state's share of the rest. V8 ends a process whose collections
+ * are slow and leave the heap 80 % full. So that much must also hold the reserve, the leader's duplicates and the old
+ * values in views, which together are a fifth of the state.
+ */
+const heapUse = { programBytes: 20 * mebibyte, liveShare: 2 / 3 };
 /** A snapshot of this much outside the ReplicatedMaps can block a node for half of the default election timeout. */
 const defaultPlainBytes = 32 * mebibyte;
 /** The reserve, as a share of the quota. */

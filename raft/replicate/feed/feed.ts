@@ -19,8 +19,7 @@ import { defineThresholds } from "../../common/hooks/thresholds.ts";
 import type { Waiter, Waiting } from "../../rsm/service/served_machine.ts";
 import { byteCost, LongPolls } from "../../rsm/service/server/long_polls.ts";
 import { bytesOfChanges, type FeedAnswer, type FeedQuery, type KeptChanges } from "./feed_protocol.ts";
-import type { FrozenState } from "../state/slices.ts";
-import { Transfers } from "./transfers.ts";
+import { type DownloadedState, Transfers } from "./transfers.ts";
 
 const thresholds = defineThresholds("feed", {
   /** Maximum size of the history, in bytes and in items. The newest item is always kept, whatever its size. */
@@ -70,7 +69,7 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
   #change: PromiseWithResolvers<void> | null = null;
 
   /** `freeze` returns the current state, or null if the state is not initialized yet. */
-  constructor(clock: Clock, random: Random, freeze: () => FrozenState | null, budgetBytes: number = cacheBudget()) {
+  constructor(clock: Clock, random: Random, freeze: () => DownloadedState | null, budgetBytes: number = cacheBudget()) {
     this.#fittingItems = budgetBytes / itemHeapBytes;
     this.#polls = new LongPolls(clock, () => thresholds.maxWaiting);
     this.#transfers = new Transfers(clock, random, freeze);
@@ -126,9 +125,9 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
     this.#dropped += count;
   }
 
-  /** Frees the former states that no client is loading. */
-  dropUnusedTransfers(): void {
-    this.#transfers.dropUnused();
+  /** Frees the former states that no client is loading, or that keep too much memory. */
+  dropTransfers(): void {
+    this.#transfers.dropDispensable();
   }
 
   /** Answers a query. */

@@ -10,6 +10,8 @@
  *   chunk, but not the chunks themselves.
  * - The number of transfers is bounded. A new transfer never evicts a transfer that is in use. Instead, the new client
  *   is refused and retries.
+ * - A transfer keeps the values that are overwritten meanwhile. It is dropped once they no longer fit beside the state,
+ *   and its clients start again.
  * - A chunk exceeds `chunkBytes` by at most one slice of the encoded state (see `replicate/state/state.ts`), whatever the size of the
  *   state.
  *
@@ -37,9 +39,15 @@ const thresholds = defineThresholds("transfers", {
   expiryMs: { normal: 60_000, tiny: 2_000 },
 });
 
-interface Transfer {
-  readonly id: number;
+/** A state that clients can download. */
+export interface DownloadedState {
   readonly state: FrozenState;
+  /** Returns whether its old values no longer fit in memory beside the current state. */
+  readonly keepsTooMuch: () => boolean;
+}
+
+interface Transfer extends DownloadedState {
+  readonly id: number;
   /** For each chunk that can be requested: its start position, and the checksum of all earlier chunks. */
   readonly chunks: { readonly from: SlicePosition; readonly checksum: number }[];
   /**
@@ -55,7 +63,7 @@ interface Transfer {
 export class Transfers {
   readonly #clock: Clock;
   readonly #random: Random;
-  readonly #freeze: () => FrozenState | null;
+  readonly #freeze: () => DownloadedState | null;
   readonly #transfers = new Map<number, Transfer>();
   /** The id of the current state. */
   #id = 0;
@@ -66,21 +74,19 @@ export class Transfers {
   #current = 0;
 
   /** `freeze` returns the current state, or null if the state is not initialized yet. */
-  constructor(clock: Clock, random: Random, freeze: () => FrozenState | null) {
+  constructor(clock: Clock, random: Random, freeze: () => DownloadedState | null) {
     this.#clock = clock;
     this.#random = random;
     this.#freeze = freeze;
   }
 
-  /**
-   * Called when the state has changed. Drops expired transfers, which would otherwise keep more and more outdated data
-   * in memory.
-   */
+  /** Called when the state has changed. Drops the transfers that have expired, or keep too many old values. */
   advance(id: number): void {
     this.#id = id;
     this.#current = id;
-    for (const [address, { usedMs }] of this.#transfers) {
-      if (this.#clock.monotonicMs() - usedMs > thresholds.expiryMs) this.#transfers.delete(address);
+    for (const [address, { usedMs, keepsTooMuch }] of this.#transfers) {
+      const isExpired = this.#clock.monotonicMs() - usedMs > thresholds.expiryMs;
+      if (isExpired || keepsTooMuch()) this.#transfers.delete(address);
     }
   }
 
@@ -90,9 +96,9 @@ export class Transfers {
     const address = this.#current;
     let transfer = this.#transfers.get(address);
     if (transfer === undefined) {
-      const state = this.#makeSpace() ? this.#freeze() : null;
-      if (state === null) return null;
-      transfer = { id: this.#id, state, chunks: [{ from: firstSlice, checksum: 0 }], clients: 0, usedMs: 0 };
+      const frozen = this.#makeSpace() ? this.#freeze() : null;
+      if (frozen === null) return null;
+      transfer = { ...frozen, id: this.#id, chunks: [{ from: firstSlice, checksum: 0 }], clients: 0, usedMs: 0 };
       this.#transfers.set(address, transfer);
     }
     transfer.clients++;
@@ -131,10 +137,10 @@ export class Transfers {
     return false;
   }
 
-  /** Drops all finished and idle transfers. */
-  dropUnused(): void {
+  /** Drops all finished and idle transfers, and those that keep too many old values. */
+  dropDispensable(): void {
     for (const [address, transfer] of this.#transfers) {
-      if (this.#isUnused(transfer)) this.#transfers.delete(address);
+      if (this.#isUnused(transfer) || transfer.keepsTooMuch()) this.#transfers.delete(address);
     }
   }
 

@@ -72,7 +72,12 @@ export class SnapshotPace {
 
   /** Whether the applied entries have outrun the snapshot, so that its view may keep too many overwritten values. */
   get isBehindLog(): boolean {
-    return this.#surroundings.appliedBytes() > thresholds.leadBytes + this.#doneBytes / bytesPerLogByte;
+    return this.#surroundings.appliedBytes() > this.allowedBytes;
+  }
+
+  /** How many bytes of overwritten values the view may have kept so far. It grows as the snapshot advances. */
+  get allowedBytes(): number {
+    return thresholds.leadBytes + this.#doneBytes / bytesPerLogByte;
   }
 
   /** Counts a written chunk, and resolves when the next may follow. */

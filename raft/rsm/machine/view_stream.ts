@@ -11,7 +11,9 @@
  * 2. While a service's view is open, its backlog advances only as far as `SnapshotPace.isBehindLog` allows: by 2 MiB
  *    plus a twelfth of the streamed bytes, plus one entry. That holds for every snapshot and spare, whoever has asked
  *    for it, however late the node learns its commit index, and also if it is elected meanwhile.
- * 3. Entries that a leader has admitted never wait, nor do those that reach a follower in time after the view was taken.
+ * 3. Entries that a leader has admitted, or that reach a follower in time, wait only if the machine reports that the
+ *    view overflows its memory, and by more than the bound of 2. That happens to a nearly full `replicate()` state
+ *    whose writes outrun the disk. Its callers then slow down, because the leader answers once it has applied.
  * 4. Held entries wait only for the disk. A service's chunks need no entry, the stream does not rest while it is behind,
  *    and every end of the stream releases them. A snapshot that is merely due, deferred or to be retried holds nothing.
  * 5. Nothing else is held: not the log, heartbeats, votes, reads of the applied state, a restore or a close.
@@ -36,6 +38,8 @@ export interface SnapshotView {
   readonly header: Uint8Array;
   /** The state machine's data. */
   readonly source: SnapshotSource;
+  /** See `StateMachine.meterOverflow`. */
+  readonly overflowBytes?: (() => number) | undefined;
 }
 
 interface StreamOptions {
@@ -58,6 +62,7 @@ export class ViewStream {
   readonly #inheritedIndex: LogIndex;
   /** Null once the view is released, so that nothing refers to the old state. */
   #source: SnapshotSource | null;
+  readonly #overflowBytes: (() => number) | undefined;
   #lastChunkMs = -Infinity;
   /** Whether the node must be woken when the next entry may be applied. */
   #hasHeld = false;
@@ -67,10 +72,14 @@ export class ViewStream {
     this.#startIndex = machine.node().appliedIndex;
     this.#inheritedIndex = machine.node().backlog.inheritedIndex;
     // The pace comes first, because a machine may do all its work when the view is taken.
-    this.#pace = new SnapshotPace(machine.clock, { appliedBytes: () => this.#appliedBytes, isAwaited });
-    const { snapshot, header, source } = view();
+    this.#pace = new SnapshotPace(machine.clock, {
+      appliedBytes: () => this.#appliedBytes,
+      isAwaited: () => this.#hasHeld || isAwaited(),
+    });
+    const { snapshot, header, source, overflowBytes } = view();
     this.snapshot = snapshot;
     this.#source = source;
+    this.#overflowBytes = overflowBytes;
     this.chunks = Object.assign(this.#stream(header, stopped), {
       isAtClose,
       checked: (bytes: number) => this.#pace.checked(bytes),
@@ -90,9 +99,7 @@ export class ViewStream {
   /** Returns whether the next entry must wait for the stream. If so, the node is woken when the stream has advanced. */
   holdsEntries(): boolean {
     if (this.#source === null || !this.#machine.isService) return false;
-    const { appliedIndex, backlog } = this.#machine.node();
-    const isInBacklog = appliedIndex < Math.max(this.#inheritedIndex, backlog.missedIndex);
-    if (!isInBacklog || !this.#pace.isBehindLog) return false;
+    if (!this.#isBehindBacklog && !this.#overflows) return false;
     this.#hasHeld = true;
     return true;
   }
@@ -103,6 +110,16 @@ export class ViewStream {
     this.#source = null;
     this.#wakeNode();
     source?.release();
+  }
+
+  get #isBehindBacklog(): boolean {
+    const { appliedIndex, backlog } = this.#machine.node();
+    const isInBacklog = appliedIndex < Math.max(this.#inheritedIndex, backlog.missedIndex);
+    return isInBacklog && this.#pace.isBehindLog;
+  }
+
+  get #overflows(): boolean {
+    return this.#overflowBytes !== undefined && this.#overflowBytes() > this.#pace.allowedBytes;
   }
 
   /** The size of the entries that were applied since the view was taken. */

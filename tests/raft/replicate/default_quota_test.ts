@@ -14,37 +14,37 @@ interface Row extends Surroundings {
 /** What V8 chooses in a container of 256 or 512 MiB on Node 22 and 24. */
 const smallHeap = "--max-heap-size=259,--max-semi-space-size=1";
 
-// An old generation of 256 MiB gives 188 MiB, and one of 64 MiB gives 35.
+// An old generation of 256 MiB gives 157 MiB, and one of 64 MiB gives 29.
 const rows: readonly Row[] = [
-  { name: "a container of 512 MiB", v8Flags: smallHeap, containerMiB: 512, quotaMiB: 172 },
+  { name: "a container of 512 MiB", v8Flags: smallHeap, containerMiB: 512, quotaMiB: 143 },
   { name: "a container of 256 MiB", v8Flags: smallHeap, containerMiB: 256, quotaMiB: 82 },
   {
     name: "a worker with the young generation of Node 24",
     worker: { maxOldGenerationSizeMb: 64, maxYoungGenerationSizeMb: 192 },
-    quotaMiB: 35,
+    quotaMiB: 29,
   },
   {
     name: "a worker with a small young generation",
     worker: { maxOldGenerationSizeMb: 256, maxYoungGenerationSizeMb: 8 },
-    quotaMiB: 188,
+    quotaMiB: 157,
   },
   {
     name: "a worker whose limit a flag overrides",
     v8Flags: "--max-old-space-size=256",
     worker: { maxOldGenerationSizeMb: 64, maxYoungGenerationSizeMb: 48 },
-    quotaMiB: 188,
+    quotaMiB: 157,
   },
   {
     name: "Node's flag for the old generation",
     v8Flags: "--max-old-space-size=256,--max-semi-space-size=16",
     nodeOptions: "--max-old-space-size=256",
-    quotaMiB: 188,
+    quotaMiB: 157,
   },
   {
     name: "Node's flag for the young generation, and a flag that is meant for a child",
     v8Flags: "--max-old-space-size=256,--max-semi-space-size=64",
     nodeOptions: "--max_semi_space_size=64 --max-old-space-size=4096",
-    quotaMiB: 188,
+    quotaMiB: 157,
   },
 ];
 

@@ -77,13 +77,15 @@ function shop(): PlainState<{ text: string; maps: ReplicatedMap<number, string>[
   return new PlainState({ text: "x".repeat(2000), maps: [orders, new ReplicatedMap<number, string>(), orders] });
 }
 
+const frozenOf = (state: ReturnType<typeof shop>) => ({ state: state.freeze(), keepsTooMuch: () => false });
+
 const small = { "transfers.chunkBytes": 300, "stateSlices.bytes": 100, "transfers.maxTransfers": 2 };
 
 Deno.test("feed: chunks have a bounded size, and together form the state as it was when the transfer started", () => {
   using _thresholds = setThresholds(small);
   const state = shop();
   const expected = state.encode();
-  const feed = new Feed(realClock, realRandom, () => state.freeze());
+  const feed = new Feed(realClock, realRandom, () => frozenOf(state));
   feed.publish(7, null);
   const first = start(feed);
   state.run(({ maps }) => void maps[2]?.set(99, "changed"));
@@ -99,7 +101,7 @@ Deno.test("feed: a node with a different state does not continue another node's 
   using _thresholds = setThresholds(small);
   for (const ids of [[1, 2], [0, 0]]) {
     const [one, other] = ids.map((id) => {
-      const feed = new Feed(realClock, realRandom, () => shop().freeze());
+      const feed = new Feed(realClock, realRandom, () => frozenOf(shop()));
       feed.publish(id, null);
       return { feed, transfer: start(feed).transfer };
     });
@@ -112,7 +114,7 @@ Deno.test("feed: clients share a transfer, and a new transfer evicts only a fini
   using _thresholds = setThresholds(small);
   using simulation = new Simulation({ seed: 1 });
   let frozen = 0;
-  const feed = new Feed(simulation.clock, simulation.random, () => (frozen++, shop().freeze()));
+  const feed = new Feed(simulation.clock, simulation.random, () => (frozen++, frozenOf(shop())));
   const startAt = (id: number): string => {
     feed.publish(id, null);
     return feed.answer({ kind: "since", id: 0 }).kind;
