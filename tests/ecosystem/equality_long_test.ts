@@ -1,19 +1,16 @@
-/** Libraries that need an inherited member of the state cause a warning, and what the warning advises works. */
+/** Installed libraries compare objects of the state correctly. A hidden method causes a warning, whose advice works. */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { isDeepStrictEqual } from "node:util";
 import { dequal } from "npm:dequal@2.0.3";
 import fastDeepEqual from "npm:fast-deep-equal@3.1.5";
-import { CommandError, MemoryPlatform, replicate, ReplicatedMap } from "../../mod.ts";
+import { MemoryPlatform, replicate, ReplicatedMap, StateError } from "../../mod.ts";
 
 const item = { sku: 1 };
 const state = () => ({ item: { ...item }, items: new ReplicatedMap([["a", { ...item }]]) });
 type State = ReturnType<typeof state>;
 
 const warned: Record<string, (state: State) => boolean> = {
-  withFastDeepEqual: (state) => fastDeepEqual(state.item, item),
-  withDequal: (state) => dequal(state.item, item),
-  inMap: (state) => dequal(state.items.get("a"), item),
   inTry(state) {
     try {
       // deno-lint-ignore no-prototype-builtins
@@ -25,6 +22,10 @@ const warned: Record<string, (state: State) => boolean> = {
 };
 
 const correct: Record<string, (state: State) => boolean> = {
+  withFastDeepEqual: (state) => fastDeepEqual(state.item, item) && fastDeepEqual(item, state.item),
+  withDequal: (state) => dequal(state.item, item) && dequal(item, state.item),
+  inMap: (state) => dequal(state.items.get("a"), item) && fastDeepEqual(state.items.get("a"), item),
+  different: (state) => !dequal(state.item, { sku: 2 }) && !fastDeepEqual(state.item, { sku: 2 }),
   strict: (state) => isDeepStrictEqual(state.item, item) && isDeepStrictEqual(state.items.get("a"), item),
   cloned: (state) => fastDeepEqual(structuredClone(state.item), item),
   clonedFromMap: (state) => dequal(structuredClone(state.items.get("a")), item),
@@ -38,7 +39,7 @@ function guarded(state: State): boolean {
   return true;
 }
 
-Deno.test("replicate: a hidden inherited member causes one warning, whose advice works", async () => {
+Deno.test("replicate: libraries compare correctly, and a hidden method causes one warning", async () => {
   const warnings: string[] = [];
   using _warn = stub(console, "warn", (line: string) => void warnings.push(line));
   const commands: typeof correct = { ...warned, ...correct, guarded };
@@ -51,10 +52,9 @@ Deno.test("replicate: a hidden inherited member causes one warning, whose advice
     await app.call[name]!();
     await app.call[name]!();
     assertEquals(warnings.length, 1, name);
-    assertMatch(warnings.pop()!, new RegExp(`${name}\\(\\) read "(constructor|hasOwnProperty)".*isDeepStrictEqual`));
+    assertMatch(warnings.pop()!, new RegExp(`${name}\\(\\) read "hasOwnProperty".*Object.hasOwn`));
   }
-  await assertRejects(() => app.call.guarded!(), CommandError, "conflict");
-  assertMatch(warnings.pop()!, /guarded\(\) read "constructor"/);
-  await app.read((state) => dequal(state.item, item));
-  assertMatch(warnings.pop()!, /selector read "constructor"/);
+  assertEquals([await app.call.guarded!(), await app.read((state) => dequal(state.item, item))], [true, true]);
+  // The library might be looking up the argument as a key.
+  await assertRejects(() => app.call.guarded!("constructor"), StateError, 'Cannot read "constructor"');
 });

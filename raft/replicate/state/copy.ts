@@ -159,7 +159,9 @@ export interface Run {
   /** See `TransactionKind`. */
   readonly kind: "read" | "command" | "oldCommand";
   /** Looks up the members of `Object.prototype` that state objects inherit (`inherited.ts`); null if there are none. */
-  readonly names: { lookUp(name: string): unknown } | null;
+  readonly names:
+    | { lookUp(name: string, trap: (...values: never[]) => unknown): unknown; onConstructorKey(): void }
+    | null;
   /**
    * Checks the values that are only copied: results, the values of a ReplicatedMap, and the arguments of timers and
    * effects. Undefined for a command of an old log entry.

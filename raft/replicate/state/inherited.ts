@@ -12,10 +12,13 @@
  * - The source code of the command or selector contains `.constructor`, and the argument does not contain the string
  *   "constructor". If the run then uses the name as a key after all, the run is repeated with `constructor` as an
  *   ordinary key.
+ * - An installed package reads the name, and the argument does not contain it (`property_reader.ts`).
  * - `isDeepStrictEqual` asks for `constructor`.
  *
- * The guesses miss a library that compares constructors, and a call inside `try`. So a name that has yielded undefined
- * in the last run causes a warning.
+ * The guesses miss a comparison of constructors in the program's other functions, or in a bundled library. It would find
+ * that equal objects differ. So a run in which `constructor` has yielded undefined fails, unless it is evidently a key:
+ * the command or selector has read it itself, the run assigns to it, or the program's own function has read it and the
+ * argument contains it. The guesses also miss a call inside `try`, so the other names cause a warning.
  *
  * `__proto__` is always an ordinary key.
  *
@@ -24,6 +27,7 @@
 import { Buffer } from "node:buffer";
 import { warnAbout } from "../../common/arguments.ts";
 import { rejectedFunctions, StateError } from "./copy.ts";
+import { type AnyFunction, type Reader, Readers } from "./property_reader.ts";
 
 const members = new Map<string, unknown>(
   ["constructor", "hasOwnProperty", "isPrototypeOf", "propertyIsEnumerable", "toLocaleString", "toString", "valueOf"]
@@ -32,7 +36,7 @@ const members = new Map<string, unknown>(
 
 /** The command or selector that is being run, and its encoded argument. */
 export interface Invocation {
-  readonly code?: ((...values: never[]) => unknown) | undefined;
+  readonly code?: AnyFunction | undefined;
   readonly argument?: Uint8Array;
 }
 
@@ -52,6 +56,11 @@ export class InheritedNames {
   #assigned: string | null = null;
   /** The names that have yielded undefined in this run. */
   #hidden: Set<string> | null = null;
+  /** Whether `constructor` has yielded undefined in this run to code that may have wanted the inherited member. */
+  #isInDoubt = false;
+  /** Whether this run has assigned to a key called `constructor`. */
+  #hasConstructorKey = false;
+  #readers: Readers | null = null;
 
   constructor(invocation: Invocation) {
     this.#invocation = invocation;
@@ -67,8 +76,8 @@ export class InheritedNames {
     return [...this.#corrected ?? []].some((name) => !this.#guesses?.get(name));
   }
 
-  /** Returns the value of a name that an object lacks; see {@link InheritedNames.has}. */
-  lookUp(name: string): unknown {
+  /** Returns the value of a name that an object lacks, for the running `trap`; see {@link InheritedNames.has}. */
+  lookUp(name: string, trap: AnyFunction): unknown {
     this.#guesses ??= new Map<string, boolean>();
     const guesses = this.#guesses;
     if (!guesses.has(name)) guesses.set(name, this.#guess(name));
@@ -76,10 +85,31 @@ export class InheritedNames {
       this.#last = name;
       return members.get(name);
     }
-    if (name === "constructor" && isComparing()) return Object;
+    this.#readers ??= new Readers(this.#invocation.code);
+    const reader = this.#readers.of(trap);
+    if (reader === "library" && !this.#isInArgument(name)) return members.get(name);
+    if (name === "constructor") return this.#lookUpConstructor(reader);
     this.#hidden ??= new Set();
     this.#hidden.add(name);
     return undefined;
+  }
+
+  #lookUpConstructor(reader: Reader): unknown {
+    if (reader === "itself") return undefined;
+    if (isComparing()) return Object;
+    if (reader === "library" || !this.#isInArgument("constructor")) this.#isInDoubt = true;
+    return undefined;
+  }
+
+  /** Returns the error of a run that may have compared a hidden `constructor`; null for any other run. */
+  doubt(cause?: unknown): StateError | null {
+    if (!this.#isInDoubt || this.#hasConstructorKey) return null;
+    return new StateError(
+      'Cannot read "constructor" of an object in the state: it may mean a missing key or the inherited member. ' +
+        "To compare, use isDeepStrictEqual from node:util, or give a library structuredClone(object). " +
+        "To look up a key, check it with Object.hasOwn first, or use a Map",
+      cause === undefined ? {} : { cause },
+    );
   }
 
   /** Warns that the last run may have computed another result than JavaScript would; once for each function and name. */
@@ -91,20 +121,24 @@ export class InheritedNames {
       warnAbout(
         `inherited ${name} in ${reader}`,
         `${reader} read "${name}" of an object in the state, and got undefined instead of the inherited member. That ` +
-          "is right if the name is a key. Otherwise the result may be wrong, as with fast-deep-equal and dequal: use " +
-          "isDeepStrictEqual from node:util or Object.hasOwn, or pass structuredClone(object) to the library",
+          "is right if the name is a key. Otherwise the result may be wrong: use Object.hasOwn, or pass " +
+          "structuredClone(object) to a library",
       );
     }
   }
 
   #guess(name: string): boolean {
-    const { code, argument } = this.#invocation;
+    const { code } = this.#invocation;
     if (name !== "constructor" || code === undefined) return false;
-    if (!Function.prototype.toString.call(code).includes(".constructor")) return false;
+    return Function.prototype.toString.call(code).includes(".constructor") && !this.#isInArgument(name);
+  }
+
+  #isInArgument(name: string): boolean {
+    const { argument } = this.#invocation;
     // CBOR encodes a short string as 0x60 plus its length, followed by its bytes.
     const encoded = String.fromCharCode(0x60 + name.length) + name;
-    return argument === undefined ||
-      !Buffer.from(argument.buffer, argument.byteOffset, argument.length).includes(encoded);
+    return argument !== undefined &&
+      Buffer.from(argument.buffer, argument.byteOffset, argument.length).includes(encoded);
   }
 
   /**
@@ -115,9 +149,19 @@ export class InheritedNames {
     if (this.#guesses?.get(name) && !this.#corrected?.has(name)) this.#assigned ??= name;
   }
 
-  /** Throws if the run has assigned to a name that was guessed to be inherited. The error makes the run repeat. */
+  /** Records that the run has assigned to a key called `constructor`. */
+  onConstructorKey(): void {
+    this.#hasConstructorKey = true;
+  }
+
+  /**
+   * Throws if the run has assigned to a name that was guessed to be inherited, which makes the run repeat. Also throws
+   * its {@link doubt}.
+   */
   assertConsistent(): void {
     if (this.#assigned !== null) throw new StateError(`${this.#assigned} is used as a key`);
+    const doubt = this.doubt();
+    if (doubt !== null) throw doubt;
   }
 
   /**
@@ -133,6 +177,8 @@ export class InheritedNames {
     this.#corrected ??= new Set();
     this.#corrected.add(name);
     this.#hidden = null;
+    this.#isInDoubt = false;
+    this.#hasConstructorKey = false;
     this.#guesses.set(name, !this.#guesses.get(name));
     return true;
   }

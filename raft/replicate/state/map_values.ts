@@ -13,16 +13,17 @@ import { InheritedNames } from "./inherited.ts";
 
 const plainString = (): string => "[object Object]";
 
-const handler: ProxyHandler<Properties> = {
+const handler: Required<Pick<ProxyHandler<Properties>, "get" | "has" | "set">> = {
   get(target, key): unknown {
     if (Object.hasOwn(target, key)) return Reflect.get(target, key);
     if (typeof key === "symbol") return key === Symbol.toPrimitive ? plainString : undefined;
     if (!InheritedNames.has(key)) return undefined;
     const names = current.run?.names;
-    return names ? names.lookUp(key) : target[key];
+    return names ? names.lookUp(key, handler.get) : target[key];
   },
   has: Object.hasOwn,
   set(target, key, value): boolean {
+    if (key === "constructor") current.run?.names?.onConstructorKey();
     // Assigning to `__proto__` would replace the prototype.
     if (key !== "__proto__") target[key as string] = value;
     else Object.defineProperty(target, key, { value, writable: true, enumerable: true, configurable: true });

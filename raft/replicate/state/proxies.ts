@@ -246,7 +246,7 @@ export class ObjectHandler extends KeyedHandler<Properties> implements ProxyHand
     }
     const value = this.readKey(key);
     if (value !== undefined || !InheritedNames.has(key)) return value;
-    const member = this.view.names?.lookUp(key);
+    const member = this.view.names?.lookUp(key, ObjectHandler.prototype.get);
     if (member === undefined) return undefined;
     this.#inherited ??= new Set();
     this.#inherited.add(key);
@@ -267,6 +267,7 @@ export class ObjectHandler extends KeyedHandler<Properties> implements ProxyHand
     }
     const { view, place } = this;
     if (this.#inherited?.has(key)) view.names?.onAssigned(key);
+    if (key === "constructor") view.names?.onConstructorKey();
     if (value === undefined) {
       if (!this.deleteKey(key)) return true;
       this.#cleared ??= new Set();

@@ -264,6 +264,7 @@ export class PlainState<State extends object> {
       return this.#within(transaction, () => {
         const answer = copyResult(selector(transaction.wrap(this.#root, "state") as State));
         transaction.assertUnchanged();
+        names.assertConsistent();
         return answer;
       });
     });
@@ -357,7 +358,9 @@ function untilConsistent<Result>(names: InheritedNames, run: () => Result): Resu
       // bug.
       if (!names.correct(error)) {
         names.warnOfHidden();
-        throw error instanceof TypeError ? first ?? error : error;
+        // The program may have thrown because of a wrong comparison.
+        const doubt = error instanceof StateError ? null : names.doubt(error);
+        throw doubt ?? (error instanceof TypeError ? first ?? error : error);
       }
       if (error instanceof TypeError && names.hasWithdrawn) first ??= error;
     }

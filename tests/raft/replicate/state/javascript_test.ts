@@ -87,9 +87,13 @@ Deno.test("state: common JavaScript idioms have the same results and effects as 
 Deno.test("state: a computed or stored key such as 'constructor' does not find a member of Object.prototype", async () => {
   await using node = await start(() => ({ accounts: {} as Record<string, { cents: number }>, payee: "constructor" }));
   const pay = (account: { cents: number } | undefined): boolean => account !== undefined && ++account.cents !== 0;
-  assertEquals(await node.run((s, name) => pay(s.accounts[name.toLowerCase()]), "Constructor"), false);
+  // The step is not the command itself, so its read looks like a comparison of constructors.
+  const refused = (call: Promise<unknown>) => assertRejects(() => call, StateError, 'Cannot read "constructor"');
+  await refused(node.run((s, name) => pay(s.accounts[name.toLowerCase()]), "Constructor"));
   assertEquals(await node.run((s, name) => pay(s.accounts[name.trim()]), " toString"), false);
-  assertEquals(await node.run((s) => pay(s.accounts[s.payee])), false);
+  await refused(node.run((s) => pay(s.accounts[s.payee])));
+  assertEquals(await node.read((s) => pay(s.accounts[s.payee])), false);
+  assertEquals(await node.run((s) => Object.hasOwn(s.accounts, s.payee) && pay(s.accounts[s.payee])), false);
   const name: string = "toString";
   assertEquals(await node.read((s) => s.accounts[name] === undefined && s.payee.toString()), "constructor");
 });
@@ -109,10 +113,8 @@ Deno.test("state: the values of a ReplicatedMap inherit from Object.prototype in
   for (const name of ["constructor", "valueOf", "__proto__"]) {
     const isAbsent = ({ votes, rounds }: ReturnType<typeof poll>): boolean =>
       votes[name] === undefined && !(name in votes) && rounds[0]?.[name] === undefined;
-    assertEquals(
-      [await run((s) => isAbsent(s.polls.get(1)!)), await read((s) => isAbsent(s.polls.get(1)!))],
-      [true, true],
-    );
+    assertEquals(await run((s) => isAbsent(s.polls.get(1)!), name), true);
+    assertEquals(await read((s) => s.polls.get(1)!.rounds.map((round) => round[name] === undefined)), [true]);
     await run((s) => void s.polls.update(1, ({ votes }) => void (votes[name] = (votes[name] ?? 0) + 1)));
     assertEquals(await read((s) => s.polls.get(1)?.votes[name]), 1);
   }
