@@ -17,6 +17,8 @@ function smallMachine(containerMebibytes = 0) {
   const info = { ...Deno.systemMemoryInfo(), total: 448 * mebibyte };
   const stack = new DisposableStack();
   stack.use(stub(Deno, "systemMemoryInfo", () => info));
+  const { get } = Deno.env;
+  stack.use(stub(Deno.env, "get", (name) => name === "DENO_V8_FLAGS" ? "--heap-growing-percent=50" : get(name)));
   stack.use(stub(process, "constrainedMemory", () => containerMebibytes * mebibyte));
   return stack;
 }

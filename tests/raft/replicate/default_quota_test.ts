@@ -11,13 +11,13 @@ interface Row extends Surroundings {
   readonly quotaMiB: number;
 }
 
-/** What V8 chooses in a container of 256 or 512 MiB on Node 22 and 24. */
-const smallHeap = "--max-heap-size=259,--max-semi-space-size=1";
+/** What V8 chooses on Node in a container of 256 or 512 MiB, without any flag. */
+const smallHeap = { v8Flags: "--max-heap-size=259,--max-semi-space-size=1", nodeOptions: "" };
 
 // An old generation of 256 MiB gives 157 MiB, and one of 64 MiB gives 29.
 const rows: readonly Row[] = [
-  { name: "a container of 512 MiB", v8Flags: smallHeap, containerMiB: 512, quotaMiB: 143 },
-  { name: "a container of 256 MiB", v8Flags: smallHeap, containerMiB: 256, quotaMiB: 82 },
+  { name: "a container of 512 MiB", ...smallHeap, containerMiB: 512, quotaMiB: 143 },
+  { name: "a container of 256 MiB", ...smallHeap, containerMiB: 256, quotaMiB: 82 },
   {
     name: "a worker with the young generation of Node 24",
     worker: { maxOldGenerationSizeMb: 64, maxYoungGenerationSizeMb: 192 },
@@ -32,6 +32,11 @@ const rows: readonly Row[] = [
     name: "a worker whose limit a flag overrides",
     v8Flags: "--max-old-space-size=256",
     worker: { maxOldGenerationSizeMb: 64, maxYoungGenerationSizeMb: 48 },
+    quotaMiB: 157,
+  },
+  {
+    name: "Deno's flags for both generations",
+    v8Flags: "--max-old-space-size=256,--max-semi-space-size=64",
     quotaMiB: 157,
   },
   {

@@ -3,6 +3,7 @@
  */
 import { assertEquals } from "@std/assert";
 import { stub } from "@std/testing/mock";
+import process from "node:process";
 import { KvServer, MemoryPlatform } from "../../../mod.ts";
 import { choosePorts } from "../../../shell/process/local_cluster.ts";
 import { eachLine } from "../../../raft/common/encoding/text.ts";
@@ -103,3 +104,23 @@ for (const signal of ["SIGTERM", "SIGINT"] as const) {
     },
   );
 }
+
+slow.test("server: a child process follows a memory limit that only its parent may read", async () => {
+  using _limit = stub(process, "constrainedMemory", () => 2 ** 30);
+  const dataDir = await Deno.makeTempDir({ prefix: "balsa-limit-" });
+  const address = `127.0.0.1:${choosePorts(0, 1)[0]}`;
+  const args = nodeCommandLine({ ...settings, listen: address, peers: { n1: address }, dataDir });
+  const child = new Deno.Command(Deno.execPath(), { args, stdin: "piped", stdout: "piped" }).spawn();
+  try {
+    let quota: string | undefined;
+    for await (const line of eachLine(child.stdout)) {
+      quota = /The quota is now (.*?),/.exec(line)?.[1];
+      if (quota !== undefined) break;
+    }
+    assertEquals(quota, "320 MiB");
+  } finally {
+    await child.stdin.close();
+    await child.status;
+    await Deno.remove(dataDir, { recursive: true });
+  }
+});
