@@ -1,5 +1,5 @@
 /**
- * Refuses a call that lacks `{ tx }` while a transaction's function runs.
+ * Refuses a call that lacks `{ tx }` while a transaction's function runs. The transaction then fails too.
  *
  * The async context decides nothing else. It cannot tell whose call that is, because limiters and loaders run one
  * request's task in the context of another. For the same reason a scope must end: a busy limiter keeps its context.
@@ -13,15 +13,41 @@ import type { Clock } from "../../raft/common/ports/clock.ts";
 /** Each copy of this library that a program has loaded reads this, so its shape must stay. */
 interface Scope {
   isActive(): boolean;
-  /** The errors of the calls that were refused in it. */
-  readonly refusals: WeakSet<object>;
+  /** Receives the error of each call that is refused in it. */
+  readonly refusals: { add(error: Error): void };
   /** In a schema or in the function of an update: the state of the attempt whose write waits for that code. */
   readonly waiter?: object;
 }
 
+/** All that the async context knows of an attempt, so that a timer keeps no records in memory. */
+export class AttemptStatus {
+  #isOpen = true;
+  #refusal: Error | null = null;
+
+  /** Whether the attempt accepts calls. */
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  /** The error of the first call that lacked `{ tx }`, in any scope of the attempt. */
+  get refusal(): Error | null {
+    return this.#refusal;
+  }
+
+  readonly refusals: Scope["refusals"] = {
+    add: (error) => {
+      this.#refusal ??= error;
+    },
+  };
+
+  close(): void {
+    this.#isOpen = false;
+  }
+}
+
 /**
- * A function that has failed with a refusal has forgotten `{ tx }`. The rest of its `Promise.all` must not commit half of
- * the transaction, so its scope lasts for this many more milliseconds.
+ * A function with a refused call has forgotten `{ tx }`. The rest of its `Promise.all` must not commit half of the
+ * transaction, so its scope lasts for this many more milliseconds.
  */
 const leftoversMs = 10_000;
 
@@ -39,25 +65,27 @@ function activeScope(): Scope | undefined {
   return scope?.isActive() ? scope : undefined;
 }
 
-/** Runs a transaction's function. */
-export async function runFunction<Result>(clock: Clock, run: () => Result | Promise<Result>): Promise<Result> {
-  let endMs = Infinity;
-  const scope = scopeWhile(() => clock.monotonicMs() < endMs);
+/** Runs the function of a transaction, or of a `transact` within it. */
+export async function runFunction<Result>(
+  status: AttemptStatus,
+  clock: Clock,
+  run: () => Result | Promise<Result>,
+): Promise<Result> {
+  let endedMs: number | null = null;
+  function isActive(): boolean {
+    if (endedMs === null) return true;
+    return status.refusal !== null && clock.monotonicMs() < endedMs + leftoversMs;
+  }
   try {
-    const result = await runIn(scope, run);
-    endMs = -Infinity;
-    return result;
-  } catch (error) {
-    endMs = scope.refusals.has(error as object) ? clock.monotonicMs() + leftoversMs : -Infinity;
-    throw error;
+    return await runIn({ isActive, refusals: status.refusals }, run);
+  } finally {
+    endedMs = clock.monotonicMs();
   }
 }
 
-const scopeWhile = (isActive: () => boolean): Scope => ({ isActive, refusals: new WeakSet() });
-
 /** Runs a schema or the function of an update, for a write of the attempt with this state. */
-export function runForWrite<Result>(waiter: { readonly isOpen: boolean }, run: () => Result): Result {
-  return runIn({ ...scopeWhile(() => waiter.isOpen), waiter }, run);
+export function runForWrite<Result>(waiter: AttemptStatus, run: () => Result): Result {
+  return runIn({ isActive: () => waiter.isOpen, refusals: waiter.refusals, waiter }, run);
 }
 
 /** Whether a write of the attempt with this state waits for the calling code. */

@@ -66,9 +66,43 @@ test("a call belongs to its tx, in the context of another transaction or of none
   assertEquals(other.tx.toCommit().then, []);
 });
 
-test("another request's refusal does not fail the transaction", async (users, { clerk }) => {
+testBoth("a refusal fails the transaction, however its function handles it", async (users, { clerk, simulation }) => {
+  const forget = () => users.insert(member("forgotten"));
+  const validate = (value) => outcomeOf(forget()).then(() => ({ value }));
+  const notes = collection(clerk, "{q}/notes", { schema: { "~standard": { validate } } });
+  const handlings = {
+    wrapped: () => forget().catch((cause) => Promise.reject(new Error("Checkout failed", { cause }))),
+    settled: () => Promise.allSettled([forget()]),
+    "caught in an inner transact": (tx) => transact(clerk, () => outcomeOf(forget()), { tx }),
+    "caught around an inner transact": (tx) => outcomeOf(transact(clerk, forget, { tx })),
+    "caught in a schema": (tx) => notes.insert({}, { tx }),
+  };
+  for (const [handling, handle] of Object.entries(handlings)) {
+    let late;
+    const { cause } = await errorOf(transact(clerk, async (tx) => {
+      late = outcomeOf(simulation.sleep(500).then(() => users.insert(member("late"))));
+      await users.insert(member("a"), { tx });
+      await handle(tx);
+    }));
+    assertMatch(cause.message, /^Cannot call insert\(\) within transact\(\) without \{ tx \}/, handling);
+    assertEquals([await late, await users.count(), await notes.count()], ["invalid", 0, 0], handling);
+  }
+});
+
+test("a refusal is final, also after a conflict", async (users, { clerk }) => {
+  let runs = 0;
+  await errorOf(transact(clerk, async (tx) => {
+    await users.put(member("a"), { tx });
+    if (++runs > 1) return;
+    await users.put(member("a"), { tx: null });
+    await outcomeOf(users.get("a"));
+  }));
+  assertEquals(runs, 1);
+});
+
+test("a refusal in a separate transaction does not fail the one that started it", async (users, { clerk }) => {
   await transact(clerk, async (tx) => {
-    await errorOf(users.insert(member("other")));
+    await errorOf(transact(clerk, (_tx) => users.insert(member("other")), { tx: null }));
     await users.insert(member("a"), { tx });
   });
   assertEquals(emailsOf(await users.list()), ["a"]);
