@@ -9,6 +9,7 @@ import type { Call } from "./call.ts";
 import { cannotStore, CollectionError } from "./errors.ts";
 import { type Doc, type Handle, storedOf } from "./handle.ts";
 import { isSame } from "./json_values.ts";
+import type { Part } from "./parts.ts";
 import { jsonToInsert, jsonToUpdate } from "./record_json.ts";
 import { commit, explained } from "./requests.ts";
 import { endTurn, takeTurn } from "./turns.ts";
@@ -137,7 +138,7 @@ async function deleteAlone(call: Call, handle: Handle, key: string): Promise<boo
 }
 
 /** Nothing is written until all checks have passed, because the transaction's function may catch an error. */
-export function writeInTx(tx: Attempt, handle: Handle, write: Write): Promise<Written> {
+export function writeInTx(tx: Attempt, handle: Handle, write: Write, part: Part | undefined): Promise<Written> {
   const { kind, id, ttlMs } = write;
   const { mayGuess, isChecked } = tx.options;
   const key = handle.records + id;
@@ -160,7 +161,7 @@ export function writeInTx(tx: Attempt, handle: Handle, write: Write): Promise<Wr
     const ttl = kind === "update" && ttlMs === undefined
       ? own?.ttl ?? { keepTtl: true }
       : { ttlMs: ttlMs ?? undefined };
-    tx.write(handle, id, { stored, next, ttl });
+    tx.write(handle, id, { stored, next, ttl }, part);
     return next ?? old;
   });
 }

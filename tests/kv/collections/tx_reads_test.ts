@@ -18,6 +18,58 @@ test("an inner transact is part of the outer, which cannot commit half of it", a
   assertEquals(emailsOf(await users.list()), ["a", "b", "c"]);
 });
 
+testBoth("a part that fails before it writes leaves the writes of its siblings", async (users, { clerk }) => {
+  const parts = {
+    transact: (tx, sibling) => transact(clerk, (tx) => users.get("a", { tx }).then(() => sibling).then(fail), { tx }),
+    insertMany: (tx, sibling) =>
+      users.insertMany({ [Symbol.asyncIterator]: () => ({ next: () => sibling.then(fail) }) }, { tx }),
+  };
+  const siblings = {
+    insert: (tx, id) => users.insert(member(id), { tx }),
+    transact: (tx, id) => transact(clerk, (tx) => users.insert(member(id), { tx }), { tx }),
+    add: (tx, id) => tx.add({ then: [{ kind: "put", key: `{q}/${id}`, value: "" }] }),
+  };
+  for (const [kind, part] of Object.entries(parts)) {
+    for (const [other, sibling] of Object.entries(siblings)) {
+      await transact(clerk, async (tx) => {
+        const written = Promise.withResolvers();
+        const failed = errorOf(part(tx, written.promise));
+        written.resolve(sibling(tx, `${kind} ${other}`));
+        assertEquals((await failed).message, "planned");
+      });
+    }
+  }
+  assertEquals([await users.count(), await clerk.count({ prefix: "{q}/insertMany add" })], [4, 1]);
+});
+
+test("every write of a failed inner transact fails the outer", async (users, { clerk, simulation }) => {
+  const insert = (tx) => users.insert(member("a"), { tx });
+  const add = (tx) => tx.add({ then: [{ kind: "put", key: "{q}/a", value: "" }] });
+  const writes = {
+    "with the outer tx": (_, outer) => insert(outer),
+    "added to the outer tx": (_, outer) => add(outer),
+    "in another context": (tx) => outside(insert, tx),
+    "added in another context": (tx) => outside(add, tx),
+    "in a further transact with the outer tx": (_, outer) => transact(clerk, insert, { tx: outer }),
+    "in a further transact in another context": (tx) => outside(() => transact(clerk, insert, { tx })),
+    "in an insertMany in another context": (tx) => outside(() => users.insertMany([member("a")], { tx })),
+    "after its failure": (tx) => void simulation.sleep(50).then(() => insert(tx)),
+  };
+  for (const [kind, write] of Object.entries(writes)) {
+    const { message } = await errorOf(transact(clerk, async (outer) => {
+      await errorOf(transact(clerk, async (tx) => fail(await write(tx, outer)), { tx: outer }));
+      await simulation.sleep(100);
+    }));
+    assertMatch(message, /has failed halfway/, kind);
+  }
+});
+
+test("a separate transaction's write is none of the inner transact that starts it", async (users, { clerk }) => {
+  const separate = () => transact(clerk, (tx) => users.insert(member("a"), { tx }), { tx: null });
+  await transact(clerk, (tx) => errorOf(transact(clerk, () => separate().then(fail), { tx })));
+  assertEquals(emailsOf(await users.list()), ["a"]);
+});
+
 test("concurrent reads share a round trip", async (users, { clerk, simulation }) => {
   const ids = numbers(30).map(String);
   await users.sync();

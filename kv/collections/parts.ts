@@ -1,0 +1,53 @@
+/**
+ * Tracks whether a _part_ of a transaction has written: an inner `transact`, or an `insertMany`. Its writes cannot be
+ * undone, so a part that fails takes the transaction with it if it has any. Other calls may write meanwhile.
+ *
+ * A write belongs to a part if it has that part's `tx`, or is made in its async context. Neither suffices alone: an inner
+ * function may use the outer `tx`, and a limiter may change the context. A wrong context can only refuse a commit.
+ *
+ * @module
+ */
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { AttemptStatus } from "./scope.ts";
+
+/** Created on first use, because it slows all promises of some runtimes. */
+let runningPart: AsyncLocalStorage<Part> | undefined;
+
+export class Part {
+  readonly #attempt: AttemptStatus;
+  /** The parts that this one is within. */
+  readonly #outer: readonly Part[];
+  #hasWritten = false;
+
+  /** `given` is the part whose `tx` has started this one. */
+  constructor(attempt: AttemptStatus, given: Part | undefined) {
+    this.#attempt = attempt;
+    this.#outer = Part.#ofCall(attempt, given);
+  }
+
+  /** Records a write of the current call, which has the `tx` of `given` or else that of the attempt. */
+  static recordWrite(attempt: AttemptStatus, given: Part | undefined): void {
+    for (const part of Part.#ofCall(attempt, given)) part.#markWritten();
+  }
+
+  static #ofCall(attempt: AttemptStatus, given: Part | undefined): Part[] {
+    return [given, runningPart?.getStore()].filter((part) => part !== undefined).filter((part) =>
+      part.#attempt === attempt
+    );
+  }
+
+  get hasWritten(): boolean {
+    return this.#hasWritten;
+  }
+
+  run<Result>(body: () => Result): Result {
+    runningPart ??= new AsyncLocalStorage();
+    return runningPart.run(this, body);
+  }
+
+  #markWritten(): void {
+    if (this.#hasWritten) return;
+    this.#hasWritten = true;
+    for (const part of this.#outer) part.#markWritten();
+  }
+}
