@@ -116,7 +116,10 @@ export async function writeAlone(call: Call, handle: Handle, write: Write): Prom
       if (round > 0) await call.pause();
       if (kind !== "put") found = await clerk.getWithVersion(key, call.limits());
       if (found.version === version) await ensureIndexes(call, handle, handle.unique);
+      else call.resumeAfterConflict(key);
     }
+  } catch (error) {
+    throw call.explainTimeout(error);
   } finally {
     if (hasTurn) endTurn(call, key);
     endWork();

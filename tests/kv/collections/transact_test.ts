@@ -148,6 +148,38 @@ test("misuse and excess are refused, and write nothing", async (users, world) =>
   assertEquals([await users.count(), (await queue.counts()).waiting], [0, 0]);
 });
 
+test(
+  "a timeout names the busy record, unless the time went to something else",
+  async (users, { clerk, simulation }) => {
+    await users.insert({ id: "a", n: 0 });
+    const slowly = (tx) => users.update("a", increment, { tx }).then(() => simulation.sleep(40));
+    const calls = numbers(20).map(() => transact(clerk, slowly, { timeoutMs: 300 }));
+    const errors = (await Promise.allSettled(calls)).flatMap(({ reason }) => reason ?? []);
+    assertBetween(errors.length, 10, 19);
+    for (const { message } of errors) assertMatch(message, /calls (that write "\{q\}\/users\/a"|write one record)/);
+
+    let runs = 0;
+    const hangsAfterConflict = async (tx) => {
+      await users.update("a", increment, { tx });
+      await (++runs === 1 ? users.update("a", increment, { tx: null }) : never());
+    };
+    assertMatch((await errorOf(transact(clerk, hangsAfterConflict, { timeoutMs: 300 }))).message, /hangs$/);
+  },
+);
+
+test("an update that loses until its timeout names the record", async (users, { clerk }) => {
+  await users.insert({ id: "a", n: 0 });
+  let writes = 0;
+  afterEach(clerk, "getWithVersion", async () => {
+    if (++writes < 10) await clerk.putJson(`${name}/a`, { n: writes });
+    else throw new ClerkError("timeout", "no answer within 1 ms");
+  });
+  const slowReads = () => new Promise((resolve) => clerk.clock.after(200, resolve));
+  afterEach(clerk, "getWithVersion", slowReads);
+  const { code, message } = await errorOf(users.update("a", increment, { timeoutMs: 3_000 }));
+  assertEquals([code, message.includes(`other calls that write "${name}/a"`)], ["timeout", true]);
+});
+
 test("timeoutMs and signal bound a body, and a transaction that always loses", async (users, { clerk, simulation }) => {
   await users.insert({ id: "a", email: "a", n: 0 });
   const stop = new AbortController();
