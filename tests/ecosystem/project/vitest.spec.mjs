@@ -160,9 +160,10 @@ describe("adapters", () => {
   );
 
   describe("express-rate-limit: several limiters", () => {
-    const limiter = (clerk, windowMs, limit) => rateLimit({ store: rateLimitStore(clerk), windowMs, limit });
+    const limiter = (clerk, windowMs, limit, options) =>
+      rateLimit({ store: rateLimitStore(clerk, options), windowMs, limit });
     const used = (request, response) => response.json(request.rateLimit.used);
-    const settings = [[60_000, 5], [90_000, 5], [60_000, 6], [60_000, 5], [60_000, () => 5], [60_000, () => 5]];
+    const settings = [[60_000, 5], [90_000, 5], [60_000, 6], [60_000, 5, { prefix: "limits/b/" }], [60_000, () => 5]];
     const appOf = (clerkOf) =>
       settings.reduce((app, setting, at) => app.get(`/${at}`, limiter(clerkOf(), ...setting), used), express());
 

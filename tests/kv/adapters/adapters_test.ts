@@ -79,14 +79,21 @@ Deno.test("adapters reject wrong arguments at once", () => {
   assertThrows(() => oncePerTick(clerk, "a", undefined as never), ClerkError, "job");
 });
 
-Deno.test("rateLimitStore: after the first request, a limiter with another's settings needs a prefix", async () => {
+Deno.test("rateLimitStore: a limiter with another's settings needs a prefix", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
   const hits = async (limit: number, store = rateLimitStore(clerk)): Promise<number> => {
     Object(store).init({ windowMs: 60_000, limit });
     return (await store.increment("ada")).totalHits;
   };
+  // Before any request, and on another Clerk of the node.
+  await using other = server.clerk();
+  const init = (clerk) => Object(rateLimitStore(clerk)).init({ windowMs: 60_000, limit: () => 5 });
+  init(clerk);
+  assertThrows(() => init(other), TypeError, "would share their counts");
+
   assertEquals([await hits(5), await hits(6)], [1, 1]);
+  assertEquals((await clerk.keys()).entries.map(({ key }) => key), ["limits/60000-5/ada", "limits/60000-6/ada"]);
   for (const limit of [5, 6]) {
     const store = rateLimitStore(clerk);
     await assertRejects(() => hits(limit, store), TypeError, '{ prefix: "limits/search/" }');
