@@ -1,5 +1,6 @@
 /**
- * The keys of a queue. They are stored data, so every later release must read them.
+ * The keys of a queue. They are stored data, so every later release must read them. The store recognizes them too
+ * (`kv/operations/delete_prefix.ts`).
  *
  * ```text
  * key, after "NAME/@"        value                              meaning
