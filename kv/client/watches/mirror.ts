@@ -6,6 +6,7 @@
 import { callKinds, checkOf } from "../checks.ts";
 import { coreOf } from "../core.ts";
 import { ClerkError } from "../errors.ts";
+import type { Lifetime } from "../lifetime.ts";
 import { fromJson } from "../json.ts";
 import { type CallOptions, checkedTimeout } from "../options.ts";
 import { progressOf, type Watch, type WatchEvent, type WatchOptions, withoutInternalKeys } from "./watch.ts";
@@ -76,6 +77,7 @@ export async function openMirror(
  */
 export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
   readonly #clock: Clock;
+  readonly #lifetime: Lifetime;
   readonly #prefix: string;
   readonly #watch: Watch;
   readonly #options: MirrorOptions;
@@ -94,6 +96,7 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
     const { clock, lifetime } = coreOf(clerk);
     this.#prefix = prefix;
     this.#clock = clock;
+    this.#lifetime = lifetime;
     this.#watch = watch;
     this.#options = options;
     this.#apply(first);
@@ -183,7 +186,7 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
     if (reason instanceof ClerkError && ["closed", "aborted"].includes(reason.code)) return;
     this.#reportStaleness();
     // `onStale` alone would suggest an outage, from which a mirror recovers by itself.
-    console.warn(`Balsa: a mirror has ended, and keeps its last contents; open a new one. ${messageOf(reason)}`);
+    this.#lifetime.warn(`a mirror has ended, and keeps its last contents; open a new one. ${messageOf(reason)}`);
   }
 
   /** Applies an event, and returns what it has replaced. */
@@ -214,19 +217,19 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
     const previous = new Map<string, Value | undefined>();
     // A command may delete an expired key and write it again. The program has not seen the state in between.
     for (const [key, was] of replaced) if (!previous.has(key)) previous.set(key, was);
-    notify(this.#options.onChange, replaced.map(([key]) => key), previous);
+    this.#notify(this.#options.onChange, replaced.map(([key]) => key), previous);
   }
 
   #reportStaleness(): void {
     if (this.isStale === this.#wasStale) return;
     this.#wasStale = !this.#wasStale;
-    notify(this.#options.onStale, this.#wasStale);
+    this.#notify(this.#options.onStale, this.#wasStale);
   }
-}
 
-/** Calls a callback of the program. Its failure must not stop the mirror. */
-function notify<Args extends unknown[]>(callback: ((...args: Args) => void) | undefined, ...args: Args): void {
-  // The callback may be async, and an unhandled rejection would end the process.
-  new Promise<void>((resolve) => resolve(callback?.(...args)))
-    .catch((error) => console.error("Balsa: a callback of mirror() has thrown", error));
+  /** Calls a callback of the program. Its failure must not stop the mirror. */
+  #notify<Args extends unknown[]>(callback: ((...args: Args) => void) | undefined, ...args: Args): void {
+    // The callback may be async, and an unhandled rejection would end the process.
+    new Promise<void>((resolve) => resolve(callback?.(...args)))
+      .catch((error) => this.#lifetime.reportFailure("clerkTaskFailed", "a callback of mirror() has thrown", error));
+  }
 }

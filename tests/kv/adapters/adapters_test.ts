@@ -53,7 +53,7 @@ slow.test("oncePerTick: early and late instances run a tick once, and a failed c
   await tick("a");
   await clerk.close();
   let logged = "";
-  using _error = stub(console, "error", (line) => void (logged += line));
+  using _error = stub(console, "error", (...parts) => void (logged += parts.join(" ")));
   await tick("c");
   assertStringIncludes(logged, "skipped c:");
   assertEquals(runs, ["a", "b", "a"]);

@@ -1,5 +1,7 @@
 /** A queue meets a full store, tokens, shards, a server without a port, and a restore. */
 import { assert, assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
+import { stub } from "@std/testing/mock";
+import { oncePerTick } from "../../../../kv/adapters/mod.ts";
 import { Clerk, ClerkError, KvServer, step } from "../../../../kv/mod.ts";
 import { restoreBackup } from "../../../../raft/rsm/admin/backup.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
@@ -11,6 +13,36 @@ import { captureWarnings } from "../../../support/warnings.ts";
 import { inWorld } from "../../shards/in_world.ts";
 import { assertBetween, fail, inQueueWorld, never, numbers, test, testBoth } from "./world.ts";
 import { slow } from "../../../support/slow.ts";
+
+Deno.test("queue: without onError, an embedded Clerk's failures go to onEvent, with their causes and stacks", async () => {
+  const events: string[] = [];
+  const lines: unknown[] = [];
+  using _log = stub(console, "error", (...parts) => void lines.push(parts));
+  await using server = await KvServer.inMemory({
+    onEvent: ({ event, message }) => event.endsWith("Failed") && events.push(`${event} ${message}`),
+  });
+  await using clerk = server.clerk();
+  const handler = () => Promise.reject(new Error("not sent", { cause: new Error("no route") }));
+  for (const [id, onError] of [["a", undefined], ["b", () => {}], ["c", fail]] as const) {
+    const queue = clerk.queue(id);
+    await queue.add(0, { id });
+    await using _worker = queue.work(handler, { attempts: 1, onError });
+    await queue.drained();
+  }
+  await oncePerTick(clerk, "report", fail)();
+  await using _mirror = await clerk.mirror({ prefix: "flags/" }, { onChange: fail });
+  await clerk.put("flags/a", "");
+  await until("four events", () => events.length >= 4);
+
+  assertEquals(events.map((text) => text.split("\n")[0].replace(/report:\S+/, "report")), [
+    'jobFailed queue "a": attempt 1 at job "a" has failed: not sent: no route',
+    'clerkTaskFailed queue "c": onError has thrown: planned',
+    "jobFailed the job of report failed, and is not retried: planned",
+    "clerkTaskFailed a callback of mirror() has thrown: planned",
+  ]);
+  assertMatch(events[0], /\n +at handler /);
+  assertEquals(lines, []);
+});
 
 slow(testBoth)(
   "in a full store, a job survives its worker, is retried, fails and completes",
