@@ -4,7 +4,6 @@ import { Clerk, connect, KvServer, MembersClient, replicate, TokensClient } from
 import { saveBackup } from "../../../raft/mod.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
-import { captureWarnings } from "../../support/warnings.ts";
 import { slow } from "../../support/slow.ts";
 
 const ops = { name: "ops", read: true, write: true, admin: true, prefix: null };
@@ -48,16 +47,17 @@ slow.test("a token with a byte-order mark and a line ending works in connect()",
 
 Deno.test("a mirror warns when its token is removed, but not when it is closed", async () => {
   await using stack = new AsyncDisposableStack();
-  const server = stack.use(await KvServer.start(nodeOptions(stack)));
+  const warnings: string[] = [];
+  const onEvent = ({ event, message }) => event === "clerkTaskFailed" && warnings.push(message);
+  const server = stack.use(await KvServer.start({ ...nodeOptions(stack), onEvent }));
   const token = await tokenFile(server.address);
   const tokens = stack.use(new TokensClient([server.address], { token }));
   const clerk = stack.use(server.clerk({ token: await tokens.add({ ...ops, name: "web" }) }));
-  using warnings = captureWarnings();
   await (await clerk.mirror({ prefix: "flags/" })).close();
   const mirror = stack.use(await clerk.mirror({ prefix: "flags/" }));
   await tokens.remove("web");
   await stack.use(server.clerk({ token })).put("flags/a", "true");
   await until("the mirror to end", () => mirror.signal.aborted);
-  assertEquals(warnings.lines.length, 1);
-  assertMatch(warnings.lines.join(), /^Balsa: a mirror has ended.*it may have been removed/);
+  assertEquals(warnings.length, 1);
+  assertMatch(warnings.join(), /^a mirror has ended.*it may have been removed/);
 });

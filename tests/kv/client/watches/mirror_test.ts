@@ -78,7 +78,7 @@ test("mirror: logs a callback that throws or rejects, and continues", async (clu
   await cluster.startAll();
   await using clerk = cluster.client();
   const logged: string[] = [];
-  using _ = stub(console, "error", (_message, error) => void logged.push(String(error)));
+  using _ = stub(console, "error", (...parts) => void logged.push(String(parts.at(-1))));
   const onChange = ([key]: readonly string[]) => {
     if (key === "config/throws") throw new Error(key);
     return Promise.reject(new Error(key));
