@@ -53,7 +53,7 @@ const maxSmallStoreBytes = 64 * 1024 * 1024;
  * A node may host hundreds of shards, so each is small only up to this share of those limits. Their histories together
  * hold up to 256 MiB, so sharing the values is worth more objects than in one store.
  */
-const shardShare = 1 / 32;
+export const shardShare = 1 / 32;
 
 /** The strings of a loose entry may exceed their {@link looseFactorOf} by this many bytes. */
 const maxLooseExcessBytes = 96;

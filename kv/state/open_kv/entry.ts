@@ -5,6 +5,7 @@
  */
 import type { KvValue } from "./messages.ts";
 import { CorruptStateError } from "../corruption.ts";
+import type { Movable } from "../packed/long_values.ts";
 import { fitsSlab } from "../new_entry.ts";
 import type { ItemCodec } from "../packed/packed_map.ts";
 import { readInt32, readInteger, writeInt32, writeInteger } from "../packed/record.ts";
@@ -56,12 +57,12 @@ export function corruptEntry(): CorruptStateError {
 }
 
 /** An entry that is not in a slab, or not yet. */
-export class ObjectEntry implements BorrowedTableEntry {
+export class ObjectEntry implements BorrowedTableEntry, Movable {
   readonly encoding: number;
   readonly version: number;
   readonly expiresAtMs: number;
   readonly digest: number;
-  readonly #data: Uint8Array;
+  #data: Uint8Array;
 
   /** It keeps `data` without copying it. */
   constructor(key: string, data: Uint8Array, fields: EntryFields) {
@@ -74,6 +75,14 @@ export class ObjectEntry implements BorrowedTableEntry {
 
   get bytes(): number {
     return this.#data.length;
+  }
+
+  get encoded(): Uint8Array {
+    return this.#data;
+  }
+
+  moveTo(encoded: Uint8Array): void {
+    this.#data = encoded;
   }
 
   view(): Uint8Array {
