@@ -42,7 +42,10 @@ class BackgroundCall extends Call {
   }
 }
 
-/** It times out only if the filter exceeds what a node allows a query, which no retry would change. */
+/**
+ * It times out only if the filter exceeds what a node allows a query, which no retry would change. A node refuses a
+ * query that has lost time in its queue as overloaded.
+ */
 async function read(handle: Handle, plan: Plan, signal: AbortSignal): Promise<FoundAnswer> {
   const { clerk } = handle;
   const call = new BackgroundCall(clerk, { timeoutMs: Infinity, signal });

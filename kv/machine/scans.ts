@@ -7,13 +7,14 @@
  *
  * @module
  */
-import { maxWaitingScans } from "../limits.ts";
+import { maxScanMs, maxWaitingScans } from "../limits.ts";
 import type { KvAnswer } from "../operations/answers.ts";
 import { type FindQuery, parsePlan } from "../operations/plans.ts";
 import type { ReadableState } from "../operations/query.ts";
+import type { KeptCount } from "../state/pinned_collections.ts";
 import { Scan } from "../state/query/scan.ts";
 import { type PinnedSource, pinnedSourceOf, sourceOf } from "../state/query/source.ts";
-import { Pacer } from "../../raft/common/async/pacer.ts";
+import { type ScanJob, ScanQueue } from "./scan_queue.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 import { replyThresholds } from "../../raft/rsm/service/replies.ts";
@@ -21,8 +22,6 @@ import type { Waiter } from "../../raft/rsm/service/served_machine.ts";
 import { type LongPoll, LongPolls } from "../../raft/rsm/service/server/long_polls.ts";
 
 const thresholds = defineThresholds("kvScans", {
-  /** Maximum number of scans that have a view. Each keeps the records alive that are overwritten while it runs. */
-  running: { normal: 16, tiny: 1 },
   /** The number of a view's leaves that count as one slice when they are released, which may repack them. */
   releasedLeaves: { normal: 512, tiny: 4 },
 });
@@ -44,50 +43,12 @@ export function findAtOnce(state: ReadableState, query: FindQuery): KvAnswer {
   return { kind: "found", ...result, index: state.history.index, workBytes };
 }
 
-/** Does a part of a job. Returns its share of a turn's work, or null if the job has ended. */
-type Job = () => number | null;
+/** The polls beyond `maxWaitingScans`, so that one collection cannot take all places. */
+const reservedPolls = maxWaitingScans / 10;
 
-/** Lets the scans of a node take turns, also those of different shards. */
-export class ScanQueue {
-  readonly #pacer: Pacer;
-  readonly #running = new Set<Job>();
-  readonly #queued = new Set<Job>();
-
-  constructor(clock: Clock) {
-    this.#pacer = new Pacer(clock, () => 1);
-  }
-
-  /** Runs a job until it ends, or is removed. */
-  add(job: Job): void {
-    this.#queued.add(job);
-    this.#startQueued();
-  }
-
-  /** Drops a job. */
-  remove(job: Job): void {
-    this.#queued.delete(job);
-    this.#running.delete(job);
-    // No timer outlives the jobs.
-    if (this.#running.size + this.#queued.size === 0) this.#pacer.reset();
-    else queueMicrotask(() => this.#startQueued());
-  }
-
-  #startQueued(): void {
-    for (const job of this.#queued) {
-      if (this.#running.size >= thresholds.running) return;
-      this.#queued.delete(job);
-      this.#running.add(job);
-      this.#pacer.run(() => this.#step(job));
-    }
-  }
-
-  #step(job: Job): boolean {
-    const share = this.#running.has(job) ? job() : null;
-    if (share === null) this.remove(job);
-    else this.#pacer.charge(share);
-    return share !== null;
-  }
-}
+const delayedMessage = `it has not finished in ${maxScanMs} ms, because it waited for other work, or started ` +
+  "again when the server had no memory left for the records that were overwritten meanwhile; try again later, or " +
+  "narrow it with an index";
 
 /** The long polls for `find` of one store or shard. */
 export class WaitingScans {
@@ -101,39 +62,57 @@ export class WaitingScans {
   constructor(state: ReadableState, clock: Clock, queue: ScanQueue = new ScanQueue(clock)) {
     this.#state = state;
     this.#queue = queue;
-    this.#polls = new LongPolls(clock, () => maxWaitingScans);
+    this.#polls = new LongPolls(clock, () => maxWaitingScans + reservedPolls);
   }
 
-  /** See `Waiting.wait`. The answer is "unfinished" if the time runs out. */
+  /**
+   * See `Waiting.wait`. The answer is "unfinished" if the time runs out, which ends a live query. So a query that was
+   * denied a part of the maximum time is refused instead.
+   */
   wait(query: FindQuery, waiter: Waiter<KvAnswer>, current: KvAnswer = { kind: "unfinished" }): boolean {
     if (query.stage === "cancel") this.#cancel(query);
     if (query.stage === "cancel" || !("kind" in current) || current.kind !== "unfinished") {
       waiter.answer(current);
       return true;
     }
+    if (!this.#hasPlaceFor(query.key)) return false;
     const scan = new PinnedScan(this.#state, query, current.expiredByMs);
     let answer: KvAnswer | null = null;
     let isHeld = true;
+    let isRestarting = false;
     const poll: LongPoll = {
       ...waiter,
       release: () => {
         isHeld = false;
-        this.#queries.delete(poll);
         // Only the limit on polls bounds the queue.
         if (!scan.isPinned) abort();
       },
-      answer: (isClosing) => waiter.answer(isClosing ? null : answer ?? { kind: "unfinished" }),
+      answer: (isClosing) => {
+        const wasCancelled = !this.#queries.delete(poll);
+        if (isClosing) return waiter.answer(null);
+        if (answer !== null) return waiter.answer(answer);
+        const isDelayed = !wasCancelled && waiter.waitMs >= maxScanMs && this.#queue.wasDelayed(job);
+        if (isDelayed && waiter.refuse !== undefined) waiter.refuse(delayedMessage);
+        else waiter.answer({ kind: "unfinished" });
+      },
     };
-    const job: Job = () => {
-      if (isHeld && !waiter.isWanted()) this.#polls.answer(poll, true);
-      if (isHeld) {
-        answer = scan.runSlice();
-        if (answer !== null) this.#polls.answer(poll);
-        return scan.sliceShare;
-      }
-      if (scan.release(thresholds.releasedLeaves)) return 1;
-      this.#aborts.delete(abort);
-      return null;
+    const job: ScanJob = {
+      collection: query.key,
+      keptBytes: () => scan.keptBytes,
+      restart: () => void (isRestarting = true),
+      step: () => {
+        if (isHeld && !waiter.isWanted()) this.#polls.answer(poll, true);
+        if (isHeld && !isRestarting) {
+          answer = scan.runSlice();
+          if (answer !== null) this.#polls.answer(poll);
+          return scan.sliceShare;
+        }
+        if (scan.release(thresholds.releasedLeaves)) return 1;
+        isRestarting = false;
+        if (isHeld) return "again";
+        this.#aborts.delete(abort);
+        return "ended";
+      },
     };
     const abort = (): void => {
       this.#aborts.delete(abort);
@@ -153,18 +132,29 @@ export class WaitingScans {
     for (const abort of this.#aborts) abort();
   }
 
+  #hasPlaceFor(collection: string): boolean {
+    if (this.#polls.size < maxWaitingScans || this.#queue.isIdle(collection)) return true;
+    this.#polls.removeAbandoned();
+    return this.#polls.size < maxWaitingScans;
+  }
+
   #cancel({ key, id }: FindQuery): void {
-    for (const [poll, held] of this.#queries) if (held.id === id && held.key === key) this.#polls.answer(poll);
+    for (const [poll, held] of this.#queries) {
+      if (held.id !== id || held.key !== key) continue;
+      this.#queries.delete(poll);
+      this.#polls.answer(poll);
+    }
   }
 }
 
-/** A scan of the state as it is at the first slice. */
+/** A scan of the state as it is at the first slice. After a release, the next slice is a first one again. */
 class PinnedScan {
   readonly #state: ReadableState;
   readonly #query: FindQuery;
   readonly #expiredByMs: number;
   #views: PinnedSource["views"] = [];
   #scan: Scan | null = null;
+  #kept: KeptCount | null = null;
   #index = 0;
   /** The work of the last slice, as a share of a full one. */
   sliceShare = 0;
@@ -177,7 +167,12 @@ class PinnedScan {
   }
 
   get isPinned(): boolean {
-    return this.#scan !== null;
+    return this.#kept !== null;
+  }
+
+  /** See {@link ScanJob.keptBytes}. */
+  get keptBytes(): number {
+    return this.#kept?.bytes() ?? 0;
   }
 
   /** Returns null if there are more. */
@@ -190,12 +185,18 @@ class PinnedScan {
 
   /** Releases this many leaves of each view. Returns whether more are left. */
   release(leaves: number): boolean {
-    return this.#views.filter((view) => view.release(leaves)).length > 0;
+    const hasMore = this.#views.filter((view) => view.release(leaves)).length > 0;
+    if (!hasMore) this.abandon();
+    return hasMore;
   }
 
   /** Releases everything, and leaves any repacking to later writes. */
   abandon(): void {
     for (const view of this.#views) view.release(Infinity, false);
+    this.#views = [];
+    this.#scan = null;
+    this.#kept?.release();
+    this.#kept = null;
   }
 
   #pin(): KvAnswer | null {
@@ -206,6 +207,7 @@ class PinnedScan {
     const source = pinnedSourceOf(state, key, plan.index, expiredByMs === 0 ? undefined : expiredByMs);
     if (source === null) return { kind: "noIndex" };
     this.#views = source.views;
+    this.#kept = state.store.countKept(key);
     this.#index = state.history.index;
     this.#scan = new Scan(source, plan, this.#query.atLogTime);
     this.sliceShare = source.records.size / keysPinnedPerSlice;

@@ -49,6 +49,18 @@ export interface ClusterSettings {
   };
 }
 
+/** Beside a full store, readers may keep old values of this share of the quota, and of so many bytes more. */
+const readersShare = 1 / 8;
+const readersBytes = 64 * 1024 * 1024;
+
+/**
+ * Returns what a store and the old values that its readers keep may take together. With more, a node could exceed the
+ * rule of `docs/memory.md`, whether or not it knows the limit of its memory.
+ */
+export function capacityWithReaders(quotaBytes: number): number {
+  return (1 + readersShare) * quotaBytes + readersBytes;
+}
+
 /** What has a limit of its own, besides the quota. */
 export type Allowance = "locks" | "leases";
 

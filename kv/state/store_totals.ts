@@ -11,6 +11,7 @@ import type { BorrowedEntry } from "./entry.ts";
 import { holdsId, type MeasuredKey } from "./key_charges.ts";
 import { legacyChargeOf, legacyChargeWith, LegacyLedger } from "./legacy_ledger.ts";
 import { ReplacedBytes } from "./packed/replaced_bytes.ts";
+import { PinnedCollections } from "./pinned_collections.ts";
 import { StemCharges } from "./stem_charges.ts";
 import { StoreHash } from "./store_hash.ts";
 import type { OrderedMapView } from "../../raft/common/containers/ordered_map.ts";
@@ -21,6 +22,7 @@ type MaybeEntry = BorrowedEntry | undefined;
 /** Where a method takes `countsMemory`, that concerns only a legacy store. */
 export class StoreTotals {
   readonly replaced = new ReplacedBytes();
+  readonly pinnedCollections = new PinnedCollections();
   readonly stems: StemCharges;
   readonly #hash = new StoreHash(true);
   #entryBytes = 0;
@@ -70,7 +72,9 @@ export class StoreTotals {
   /** Counts `entry` instead of `previous`. Once the map has the change, call `stems.settle`. */
   replace(key: MeasuredKey, previous: MaybeEntry, entry: MaybeEntry): void {
     if (previous !== undefined) {
-      this.replaced.add(key.hash, key.chargeOf(previous));
+      const bytes = key.chargeOf(previous);
+      this.replaced.add(key.hash, bytes);
+      this.pinnedCollections.replaced(key, bytes);
       this.#count(key, previous, -1);
     }
     if (entry !== undefined) this.#count(key, entry, 1);

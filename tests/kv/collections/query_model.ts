@@ -242,7 +242,7 @@ function featuresOf({ index, equals = [], where = {}, ...rest }): string[] {
 }
 
 /** The thresholds of queries, apart from the bytes of a page, so that pages must be full. */
-const isOfQueries = (name: string): boolean => /^(kvRecords|kvScans?|collectionQuery)\./.test(name);
+const isOfQueries = (name: string): boolean => /^(kvRecords|kvScans?|kvScanQueue|collectionQuery)\./.test(name);
 
 /** Runs a seed, and adds the {@link features} that it reaches to `seen`. */
 export async function runQueries(

@@ -100,7 +100,7 @@ test("a timeout and an abort end the call with their own codes", async (cluster,
 for (const isSharded of [false, true]) {
   const title = `long queries: ${isSharded ? "with shards, " : ""}aborted ones do not delay the others`;
   (isSharded ? slow : Deno).test(title, async () => {
-    using _ = setThresholds({ ...thresholds, "kvScans.running": 2 });
+    using _ = setThresholds({ ...thresholds, "kvScanQueue.running": 2 });
     await inQueueWorld(
       async ({ clerk }) => {
         const { clock } = clerk;

@@ -183,7 +183,7 @@ Deno.test("scan: a key that is no JSON object has no fields, and is returned as 
 
 for (const ending of ["finished", "timed out", "disconnected", "closed", "discarded"] as const) {
   Deno.test(`scan: a long poll that is ${ending} leaves no pin and no timer, and the next one runs`, async () => {
-    using _ = setThresholds({ "kvScan.sliceWork": 8, "kvScans.running": 1, "kvEntry.smallStoreKeys": 0 });
+    using _ = setThresholds({ "kvScan.sliceWork": 8, "kvScanQueue.running": 1, "kvEntry.smallStoreKeys": 0 });
     const clock = new TurnClock();
     const driver = new Driver(12, { clock });
     driver.run(...listOf(600, (at) => put(`c/${at}`, { at })));
