@@ -105,4 +105,10 @@ export class State extends StoredState implements ReadableState {
     if (this.clock === undefined) return this.clusterTimeMs;
     return Math.max(this.clusterTimeMs, this.clock.wallMs() + this.offsetMs);
   }
+
+  /** The latest that {@link ttlNowMs} may turn out to be; see `Clock.maxWallMs`. */
+  get maxTtlNowMs(): number {
+    if (this.clock?.maxWallMs === undefined || this.clusterVersion < ttlsCountDowntimeSince) return this.ttlNowMs;
+    return Math.max(this.clusterTimeMs, this.clock.maxWallMs() + this.offsetMs);
+  }
 }

@@ -28,6 +28,13 @@ export interface Clock {
    */
   follow?(wallMs: number): void;
   /**
+   * The latest that the wall-clock time may be. It exceeds {@link wallMs} while a jump of the machine's clock is neither
+   * confirmed nor refuted (see `members/clocks.ts`).
+   *
+   * @internal
+   */
+  maxWallMs?(): number;
+  /**
    * Whether time passes while the caller waits. It is absent in a clock that a test advances by hand.
    *
    * @internal

@@ -19,7 +19,7 @@
  */
 import { CborWriter, Pool } from "../../common/encoding/cbor_writer.ts";
 import type { OpenedRaft } from "../../server/open.ts";
-import type { Clock, Random } from "../../common/ports/clock.ts";
+import type { Clock, Random, Timer } from "../../common/ports/clock.ts";
 import { EntryBuilder, type EntryContext } from "./entry_builder.ts";
 import type { Overruns, Statistics } from "./overruns.ts";
 import type { Outcome } from "../../rsm/service/server/batch_entries.ts";
@@ -32,7 +32,7 @@ import { type SpeculativeState, thresholds } from "./speculative_state.ts";
 /** Maximum number of times that a request runs. If its entry is void every time, the request is refused. */
 const maxRuns = 8;
 
-/** How often the leader checks whether a majority has its state, in milliseconds. */
+/** How often the leader checks whether a majority has its state, or has confirmed its time, in milliseconds. */
 const agreementMs = 5;
 
 const withoutSession = { session: 0, firstSerial: 0, lowestSerial: 0 } as const;
@@ -66,6 +66,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> implements Exec
   /** The number of entries in flight. It is at most `thresholds.maxEntries`. */
   #entries = 0;
   #isScheduled = false;
+  #retryTimer: Timer | null = null;
   /** Memory for the changes of entries in flight. */
   readonly #pool = new Pool();
 
@@ -140,7 +141,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> implements Exec
     // If the term has changed, another node may have been the leader since the copy was created.
     if (speculative === null || speculative.term !== node.readableState.currentTerm) return this.#begin();
     if (this.#entries >= thresholds.maxEntries) return;
-    if (!this.#isStateAgreed()) return;
+    if (!this.#isStateAgreed() || !node.isClockChecked) return this.#retryLater();
     if (this.#options.overruns.awaitsMajority) return;
     const isRenewalDue = speculative.state.isRenewalDue || clock.monotonicMs() >= speculative.renewAtMs;
     if (isRenewalDue && !this.#renew(speculative)) return;
@@ -185,13 +186,17 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> implements Exec
 
   /** Replicas that ran the commands of early 0.1 themselves may have diverged, so the leader first compares states. */
   #isStateAgreed(): boolean {
-    const { sessions: { compareAt, hasRunOldCommands }, replica, clock } = this.#options;
-    if (hasRunOldCommands && this.#agreedIndex < compareAt && !replica.isAgreed(compareAt)) {
-      clock.after(agreementMs, () => this.#schedule());
-      return false;
-    }
+    const { sessions: { compareAt, hasRunOldCommands }, replica } = this.#options;
+    if (hasRunOldCommands && this.#agreedIndex < compareAt && !replica.isAgreed(compareAt)) return false;
     this.#agreedIndex = compareAt;
     return true;
+  }
+
+  #retryLater(): void {
+    this.#retryTimer ??= this.#options.clock.after(agreementMs, () => {
+      this.#retryTimer = null;
+      this.#schedule();
+    });
   }
 
   #newId(): number {

@@ -72,6 +72,7 @@ class Leader {
     state: "running",
     version: 10,
     clusterVersion: 10,
+    isClockChecked: true,
     readableState: { currentTerm: 1 },
     fail: (error: Error) => this.events.push(error.message),
   };
