@@ -15,11 +15,8 @@
  * 3. **A restored store names the stores that it continues.** A client that reaches several related stores uses the one
  *    that was restored last, and never switches back to an earlier one (`shards/client/controller_choice.ts`).
  * 4. **Two stores do not issue the same number.** Fencing tokens, lease ids and watch positions are sequence numbers of
- *    a shard's commands. A new or restored shard derives its first sequence number from the wall clock, so it starts
- *    above the numbers of an earlier store. This protects clients that do not check the store's id. The scheme assumes
- *    that the clock has not gone backwards, and that the earlier store's shard averaged fewer than {@link numbersPerMs}
- *    commands per millisecond. Even if these assumptions fail, a collision occurs only if clients of the two stores
- *    hold exactly the same number.
+ *    a shard's commands. A new, restored or recovered shard derives its sequence number from the wall clock, under the
+ *    invariants of `raft/rsm/service/sequence.ts`. This protects clients that do not check the store's id.
  * 5. **A client switches only to a store that continues its own**, and so has the sessions, locks and leases from the
  *    backup. At any other store, its calls fail (`shards/client/router.ts`).
  *
@@ -34,6 +31,8 @@
  * @module
  */
 import type { Clock, Random } from "../../raft/common/ports/clock.ts";
+import { lossesFollowClockSince } from "../../raft/core/version.ts";
+import { firstSequence, sequenceAfterLoss, shardScale } from "../../raft/rsm/service/sequence.ts";
 import { replacedMessage } from "../../raft/wire/cluster_check.ts";
 
 /**
@@ -93,50 +92,24 @@ export function supersedes(store: string, other: string): boolean {
 // Sequence numbers. The formulas below determine replicated state, so they must never change.
 
 /** 2020-01-01T00:00:00Z. */
-const epochMs = 1_577_836_800_000;
-
-/**
- * Periods of about 70 years and 4 years. Times and ages are taken modulo these periods, so that a badly wrong clock
- * cannot exhaust the sequence numbers.
- */
-const periodMs = 2 ** 41;
-const agePeriodMs = 2 ** 37;
-
-/** Minimum number of sequence numbers that a restored shard skips, regardless of the clocks. */
-const minRestoreSkip = 2 ** 38;
-
-/**
- * Returns how much the first sequence number of a new shard grows per millisecond of wall-clock time. When a client
- * lists keys, the `index` of each page is the sum of all shards' sequence numbers. That sum must stay below 2^53, so
- * all shards together get 4096 numbers per millisecond.
- *
- * One shard gets at most 16 numbers per millisecond, because of `HostedShard.recovered`. After a loss of data, that
- * method sets the shard's sequence number to 16 times the cluster time. This value must exceed every number that the
- * shard has issued.
- */
-function numbersPerMs(shardCount: number): number {
-  return Math.max(1, Math.min(16, Math.floor(4096 / shardCount)));
-}
-
-function modulo(timeMs: number, period: number): number {
-  return (Math.floor(timeMs) % period + period) % period;
-}
+const legacyEpochMs = 1_577_836_800_000;
+/** About 70 years. */
+const legacyPeriodMs = 2 ** 41;
 
 /** Returns the sequence number at which a new shard starts. */
-export function firstShardSequence(shardCount: number, clusterTimeMs: number): number {
-  return numbersPerMs(shardCount) * modulo(Math.max(0, clusterTimeMs - epochMs), periodMs);
+export function firstShardSequence(shardCount: number, clusterTimeMs: number, clusterVersion: number): number {
+  if (clusterVersion >= lossesFollowClockSince) return firstSequence(clusterTimeMs, shardScale);
+  const numbersPerMs = Math.max(1, Math.min(16, Math.floor(4096 / shardCount)));
+  return numbersPerMs * (Math.floor(Math.max(0, clusterTimeMs - legacyEpochMs)) % legacyPeriodMs);
 }
 
 /**
  * Returns the first sequence number of a shard that is restored into `store`. The backup was taken at `backupTimeMs`,
- * when the shard's sequence number was `sequence`. The result is greater than `sequence`, and greater than the first
- * sequence number of a new shard.
+ * when the shard's sequence number was `sequence`.
  *
  * The result is part of the shard's data. If a restore is interrupted and resumed, it must produce exactly the same
  * bytes again. So the formula uses the creation time in the store's id rather than the current time.
  */
-export function restoredSequence(store: string, shardCount: number, sequence: number, backupTimeMs: number): number {
-  const startMs = startTimeOf(store) ?? backupTimeMs;
-  const aged = sequence + numbersPerMs(shardCount) * modulo(startMs - backupTimeMs, agePeriodMs);
-  return minRestoreSkip + Math.max(aged, firstShardSequence(shardCount, startMs));
+export function restoredSequence(store: string, sequence: number, backupTimeMs: number): number {
+  return sequenceAfterLoss(sequence, backupTimeMs, startTimeOf(store) ?? backupTimeMs, shardScale);
 }

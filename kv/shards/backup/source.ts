@@ -112,8 +112,7 @@ export class BackupSource {
     // Fencing tokens, lease ids and watch positions are sequence numbers. Clients may still hold numbers that were
     // issued after the backup was taken. Such numbers come from the original store, or from an earlier restore of this
     // backup. Advance the shard's sequence number, so that they are not issued again.
-    const { configuration, info } = this.#backup;
-    hosted.resumeAt(restoredSequence(this.#store, configuration.shards.length, hosted.sequence, info.clusterTimeMs));
+    hosted.resumeAt(restoredSequence(this.#store, hosted.sequence, this.#backup.info.clusterTimeMs));
     // The backup does not record which cluster version its shards need.
     hosted.store.placement.isMarked = true;
     return { shard, frozenAt, to: noGroup, hosted };

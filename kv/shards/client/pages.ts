@@ -22,6 +22,7 @@
  *
  * @module
  */
+import { addIndex } from "../combined_index.ts";
 import type { Page } from "../../client/options.ts";
 import { maxPageBytes, maxPageKeys } from "../../limits.ts";
 import { bytesOf, PageDraft, type PageEntry, type ShardListing, type Slot } from "./page_draft.ts";
@@ -130,7 +131,7 @@ class PageReader<Entry extends PageEntry> {
 
   #pageOf(slots: readonly Slot[], isLast: boolean): Page<Entry> {
     const entries = slots.map(({ entry }) => entry as Entry);
-    const index = this.#draft.listings.reduce((sum, { index }) => sum + index, 0);
+    const index = this.#draft.listings.reduce((sum, { index }) => addIndex(sum, index), 0);
     return { entries, cursor: isLast ? null : entries.at(-1)?.key ?? null, index };
   }
 

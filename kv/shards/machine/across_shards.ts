@@ -12,6 +12,7 @@
  *
  * @module
  */
+import { addIndex } from "../combined_index.ts";
 import type { KvMachine } from "../../machine/machine.ts";
 import type { KvAnswer, SpanningAnswer } from "../../operations/answers.ts";
 import { boundsOf } from "../../operations/pages.ts";
@@ -112,7 +113,8 @@ function answerFrom(
 
 function pageFrom(states: readonly ReadableState[], query: PageQuery): SpanningAnswer | null {
   const merged = new MergedEntries(states);
-  const page = pageOf({ entries: merged }, states.reduce((sum, { history }) => sum + history.index, 0), query);
+  const index = states.reduce((sum, { history }) => addIndex(sum, history.index), 0);
+  const page = pageOf({ entries: merged }, index, query);
   if (merged.isExhausted || !Number.isSafeInteger(page.index)) return null;
   if (query.kind !== "rangeWithTtls") return page;
   const entries = page.entries.map((entry, at) => {

@@ -30,16 +30,7 @@ import type { ApplyContext } from "../../../raft/rsm/machine/state_machine.ts";
 import type { SessionCommand, SessionResult } from "../../../raft/rsm/service/protocol.ts";
 import { Sessions } from "../../../raft/rsm/service/server/sessions.ts";
 import type { SessionLimits } from "../../../raft/rsm/service/session_table.ts";
-import type { SequenceScale } from "../../../raft/rsm/service/sequence.ts";
-
-/**
- * How a shard's sequence numbers follow the wall clock; see `raft/rsm/service/sequence.ts`.
- *
- * - The rate is lower than a cluster's, because the index of a page is the sum of all shards' numbers.
- * - A recovery adds no safety margin. A shard that is later lost entirely restarts from the clock alone, and must still
- *   exceed every number that it has issued.
- */
-const shardScale: SequenceScale = { numbersPerMs: 16, maxSteps: 0 };
+import { sequenceAfterLoss, shardScale } from "../../../raft/rsm/service/sequence.ts";
 
 /** How a group measures its shards against its quota. */
 interface Accounting {
@@ -77,8 +68,8 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     return this.sessionAllowance;
   }
 
-  protected override get sequenceScale(): SequenceScale {
-    return shardScale;
+  protected override sequenceAfterRecovery(savedMs: number, nowMs: number): number {
+    return sequenceAfterLoss(this.sequence, savedMs, nowMs, shardScale);
   }
 
   /** Shard time minus the group's cluster time. The methods here take the latter; `clusterTimeMs` is the former. */

@@ -205,7 +205,7 @@ export class Moves {
         const copy = copyAfter(before, shard);
         this.#change(shard, { kind: "gained", source: copy === null ? null : { ...copy, since: copy.frozenAt } });
         if (copy !== null || startMs === null) continue;
-        this.#state.serving.get(shard)?.startAt(firstShardSequence(next.shards.length, startMs));
+        this.#state.serving.get(shard)?.startAt(firstShardSequence(next.shards.length, startMs, this.#clusterVersion));
       }
     }
   }

@@ -158,7 +158,7 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
   }
 
   protected override finishRestore(inner: Restoring, head: SnapshotHead): void {
-    inner.end(head.sequence, head.lastId);
+    inner.end(head.sequence, head.lastId, head.isBackup);
     this.#lastId = head.lastId;
     this.#ranIndex = 0;
     this.snapshotDue = 0;

@@ -22,8 +22,8 @@ import type { Platform } from "../../server/platform.ts";
 import { isNodeFile, restoringName } from "../../storage/file_names.ts";
 import type { ServiceClientOptions } from "../service/client/contracts/options.ts";
 import { FetchError, fetchView } from "../service/client/view_fetch.ts";
-import { sequenceAfterLoss } from "../service/sequence.ts";
-import { withSequenceGap } from "../service/session_snapshot.ts";
+import { clusterScale, sequenceAfterLoss } from "../service/sequence.ts";
+import { asRestoredBackup } from "../service/session_snapshot.ts";
 import { realDisk } from "./disk.ts";
 import { OptionsCheck, tlsKind } from "../../common/arguments.ts";
 
@@ -165,5 +165,5 @@ async function* forNewCluster(
   const { header, chunks: state } = await openSnapshot(chunks);
   if (layer !== "log") yield encodeSnapshotHeader(header);
   if (layer !== "service") return yield* state;
-  yield* withSequenceGap(state, (sequence) => sequenceAfterLoss(sequence, header.clusterTimeMs, nowMs));
+  yield* asRestoredBackup(state, (sequence) => sequenceAfterLoss(sequence, header.clusterTimeMs, nowMs, clusterScale));
 }

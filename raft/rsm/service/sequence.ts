@@ -2,108 +2,105 @@
  * Keeps the sequence numbers of different clusters apart.
  *
  * A state machine numbers its commands. These numbers serve as session ids, lease ids, fencing tokens and watch
- * positions. An operator may replace a cluster with a new one at the same addresses, by rebuilding it from scratch or
- * by restoring a backup a second time. A client may then present a number from the old cluster to the new cluster. If
- * the new cluster had issued the same number, two clients would share a session or a lock.
+ * positions, and key versions continue above them after a loss. An operator may replace a cluster with a new one at the
+ * same addresses, by a restore, a recovery or a rebuild from scratch. A client may then present a number from the old
+ * cluster to the new cluster, and a resource may have recorded the old cluster's fencing token.
  *
- * So whenever a cluster is created, restored or recovered, its sequence number jumps by an amount that grows with the
- * wall-clock time. Suppose that two clusters have gone through the same number of restores. Then the cluster that
- * started later issues the higher numbers. This holds if the clock has not gone back and the earlier cluster averaged
- * fewer than 64,000 commands a second. Otherwise the ranges can overlap, but a collision still requires two clients
- * with exactly the same number. Clients of the current release do not depend on this scheme, because they compare
- * cluster ids.
+ * A backup knows nothing of the clusters that were restored from it, or from later backups. Only the wall clock can
+ * order them all. So each time has a number ({@link SequenceScale}), and these invariants hold, for plain states and
+ * for shards:
  *
- * A restore skips 100 days' worth of numbers. So a replacement issues lower numbers if the former cluster had been
- * restored more often. It can also do so if both come from different backups of a restored cluster, and the
- * replacement's backup was taken over 50 days after that restore.
+ * 1. **A restored or recovered state resumes at the number of that moment**, whatever it has been through. So it issues
+ *    higher numbers than every state that began earlier. This requires that no clock was wrong, and that the earlier
+ *    state averaged fewer commands than its scale has numbers.
+ * 2. **A new state starts a margin below that number.** Its first restore or recovery therefore issues higher numbers
+ *    even if a clock is months behind. In return, a new state that replaces a restored or recovered one within that
+ *    margin issues lower numbers.
+ * 3. **No state resumes below its own number.** One that is ahead of the clock stays ahead by whole steps.
+ * 4. **No series of losses exhausts the numbers**, which end at `maxCounter` (2^48), because a loss adds no offset.
+ * 5. **Invariant 1 covers the states of earlier releases.** Up to cluster version 12, each loss added a step to a plain
+ *    state, and half a step to a restored shard. The scales lie above 64 such losses in a row.
  *
- * Plain states and shards resume after a loss through {@link sequenceAfterLoss}, each on its own scale:
- *
- * 1. A state resumes at the clock's number plus an offset of whole steps, and never below its own number.
- * 2. Of two states that resume with the same offset, the later one issues higher numbers, whatever either has lost.
- * 3. Repeated recoveries do not exhaust the numbers, because the offset stops growing.
+ * If the conditions fail, ranges of numbers can overlap, but a collision still requires two clients with exactly the
+ * same number. Clients of the current release do not depend on this scheme, because they compare cluster ids.
  *
  * These formulas affect the replicated state, so they must never change.
- *
- * The replacement of a sharded store issues higher tokens only if the former store averaged under 16,000 commands a
- * second for each shard, and less with over 256 shards. A shard's tokens can also drop if it has been through both a
- * restore and the recovery or loss of a group: for example, if you restore a backup from before a recovery. Such a
- * shard's numbers can be months ahead of the clock. They can repeat only if it loses entries again just as the clock
- * passes the lost numbers.
  *
  * @module
  */
 
 /**
- * Sequence numbers reserved per millisecond of wall-clock time. At this rate the numbers stay below `maxCounter` (2^48)
- * until the year 2109.
- */
-const numbersPerMs = 64;
-
-/**
- * Times are taken modulo this period, so that a badly wrong clock cannot exhaust the numbers. The first period ends in
- * 2091.
- */
-const periodMs = 7 * 2 ** 39;
-
-/**
- * Minimum amount by which a restore or recovery advances the sequence number. It corresponds to a month at 100,000
- * commands a second. The restored or recovered state may lack the latest commands. Clients may still be using the
- * sequence numbers of those commands, so these numbers must not be issued again.
+ * The least that a restore or recovery added to the sequence number up to cluster version 12. It corresponds to a month
+ * at 100,000 commands a second.
  */
 export const skippedNumbers: number = 2 ** 38;
+
+/** The unit of offsets: 100 days on a cluster's scale. */
+const step = 2 * skippedNumbers;
 
 /** How the sequence numbers of a state relate to the wall clock. */
 export interface SequenceScale {
   /** Numbers reserved per millisecond. The state must average fewer commands than this. */
   readonly numbersPerMs: number;
-  /** Each loss adds a step to the offset, as a margin for wrong clocks, until the offset has this many. */
-  readonly maxSteps: number;
-}
-
-/** The scale of a cluster's whole state. Its steps take at most an eighth of the numbers. */
-export const clusterScale: SequenceScale = { numbersPerMs, maxSteps: 64 };
-
-/** The scale of restores, which a store recognizes by their gap, and of recoveries before cluster version 10. */
-export const unboundedScale: SequenceScale = { numbersPerMs, maxSteps: Infinity };
-
-function numberAt(timeMs: number, scale: SequenceScale): number {
-  return scale.numbersPerMs * (Math.floor(timeMs) % periodMs);
-}
-
-/** Returns the sequence number with which a new cluster starts. */
-export function firstSequence(clusterTimeMs: number): number {
-  return numberAt(clusterTimeMs, clusterScale);
+  /** The offset of all numbers, in steps. */
+  readonly steps: number;
+  /** Times are taken modulo this period, so that a badly wrong clock cannot exhaust the numbers. */
+  readonly periodMs: number;
 }
 
 /**
- * Returns the sequence number at which a restored or recovered state resumes. The state was saved at cluster time
- * `savedMs`, and is restored at `nowMs`.
- *
- * The result is the larger of two numbers. One is `sequence` plus {@link skippedNumbers}. The other is the number with
- * which a new cluster would start now, plus an offset.
- *
- * The offset is measured in steps of `2 * skippedNumbers`. Each restore adds one step, so after earlier restores
- * `sequence` is already ahead of `firstSequence(savedMs)`. The offset is the difference between those two numbers,
- * rounded to whole steps, plus one step for this restore. Because of the rounding, different backups of a cluster
- * normally get the same offset. The result then depends only on the time of the restore, so a later restore gets higher
- * numbers than an earlier one.
- *
- * Beyond the `maxSteps` of the scale, the offset has only as many steps as it takes to reach `sequence`.
+ * The scale of a cluster's whole state. Its offset takes an eighth of the numbers. Its first period ends in 2083, and
+ * leaves a sixteenth of them unused.
  */
-export function sequenceAfterLoss(
-  sequence: number,
-  savedMs: number,
-  nowMs: number,
-  scale: SequenceScale = unboundedScale,
-): number {
-  const step = 2 * skippedNumbers;
-  const steps = 1 + Math.max(0, Math.round((sequence - numberAt(savedMs, scale)) / step));
-  // Normally this is `nowMs`. If the clock is behind `savedMs`, add the difference to `savedMs`. Clamping to `savedMs`
-  // would give two restores the same numbers.
-  const resumedMs = savedMs + Math.abs(nowMs - savedMs);
-  const byClock = numberAt(resumedMs, scale);
-  if (steps <= scale.maxSteps) return Math.max(sequence + skippedNumbers, byClock + steps * step);
+export const clusterScale: SequenceScale = { numbersPerMs: 64, steps: 64, periodMs: 13 * 2 ** 38 };
+
+/** The scale of a cluster's state before `lossesFollowClockSince`. Its offset was only an upper bound. */
+const legacyScale: SequenceScale = { numbersPerMs: 64, steps: 64, periodMs: 7 * 2 ** 39 };
+
+/**
+ * The scale of a shard. It needs no offset, because earlier releases counted the time of a restored shard from 2020, and
+ * added none for a recovery.
+ */
+export const shardScale: SequenceScale = { numbersPerMs: 16, steps: 0, periodMs: 7 * 2 ** 39 };
+
+function withoutOffset(timeMs: number, scale: SequenceScale): number {
+  return scale.numbersPerMs * (Math.floor(timeMs) % scale.periodMs);
+}
+
+/**
+ * Normally this is `nowMs`. If the clock is behind `savedMs`, the difference is added to `savedMs`. Clamping to `savedMs`
+ * would give two restores the same numbers.
+ */
+function resumedMsOf(savedMs: number, nowMs: number): number {
+  return savedMs + Math.abs(nowMs - savedMs);
+}
+
+/** Returns the sequence number with which a new state starts; see invariant 2. */
+export function firstSequence(clusterTimeMs: number, scale: SequenceScale): number {
+  return Math.max(0, withoutOffset(clusterTimeMs, scale) + (scale.steps - 1) * step);
+}
+
+/**
+ * Returns the sequence number at which a restored or recovered state resumes. The state was saved with the number
+ * `sequence` at cluster time `savedMs`, and resumes at `nowMs`.
+ */
+export function sequenceAfterLoss(sequence: number, savedMs: number, nowMs: number, scale: SequenceScale): number {
+  const byClock = withoutOffset(resumedMsOf(savedMs, nowMs), scale);
   const neededSteps = Math.ceil((sequence - byClock) / step);
-  return byClock + Math.max(scale.maxSteps, neededSteps) * step;
+  return byClock + Math.max(scale.steps, neededSteps) * step;
+}
+
+/** Replays the start of a plain state before `lossesFollowClockSince`. */
+export function legacyFirstSequence(clusterTimeMs: number): number {
+  return withoutOffset(clusterTimeMs, legacyScale);
+}
+
+/**
+ * Replays the recovery of a plain state before `lossesFollowClockSince`. It added one step to the offset that the state
+ * had, rounded to whole steps. If `isBounded`, the offset stopped growing at that of the scale.
+ */
+export function legacySequenceAfterLoss(sequence: number, savedMs: number, nowMs: number, isBounded: boolean): number {
+  const steps = 1 + Math.max(0, Math.round((sequence - legacyFirstSequence(savedMs)) / step));
+  if (isBounded && steps > legacyScale.steps) return sequenceAfterLoss(sequence, savedMs, nowMs, legacyScale);
+  return Math.max(sequence + skippedNumbers, legacyFirstSequence(resumedMsOf(savedMs, nowMs)) + steps * step);
 }

@@ -6,7 +6,7 @@
  *
  * | frame | item |
  * |---|---|
- * | first, exactly one | `["balsa-sessions", 1, sequence, clusterTimeMs, number of sessions]`. If there are tokens: `["balsa-sessions", 2, …, [token, …]]`. After a speculative entry (`replicate/speculation/changes_entry.ts`): `["balsa-sessions", 3, …, [token, …], id of that entry]` |
+ * | first, exactly one | `["balsa-sessions", 1, sequence, clusterTimeMs, number of sessions]`. If there are tokens: `["balsa-sessions", 2, …, [token, …]]`. After a speculative entry (`replicate/speculation/changes_entry.ts`): `["balsa-sessions", 3, …, [token, …], id of that entry]`. In a backup that was just restored: the same, with 4 |
  * | sessions, any number | `[id, lastActiveMs, lowestSerial, count, (serial, result) × count, id, …]`. The least recently used session comes first. A session may span frames. |
  *
  * Each result is stored as a byte string that holds its encoding. The byte string is empty if the command was executed
@@ -32,6 +32,8 @@ const formatVersion = 1;
 const tokensVersion = 2;
 /** The format that includes the id of the last speculative entry. It requires cluster version 4. */
 const changesFormat = 3;
+/** Like {@link changesFormat}, and marks the first snapshot of a restored cluster. Its version is at least 13. */
+const backupFormat = 4;
 
 const thresholds = defineThresholds("sessionSnapshot", {
   /**
@@ -56,10 +58,16 @@ const headLayout = struct(
 
 /** Returns the first frame of a snapshot. */
 export function headFrame(head: SnapshotHead): Uint8Array {
-  // Use the oldest format that can hold the state, so that earlier releases can read the snapshot if possible.
-  const version = head.lastId > 0 ? changesFormat : head.tokens.size > 0 ? tokensVersion : formatVersion;
+  const version = formatOf(head);
   const tokens = version === formatVersion ? undefined : head.tokens.tokens;
   return encodeFrame(new CborWriter(), headLayout, { ...head, magic, version, tokens });
+}
+
+/** Returns the oldest format that can hold the state, so that earlier releases can read the snapshot if possible. */
+function formatOf({ isBackup, lastId, tokens }: SnapshotHead): number {
+  if (isBackup) return backupFormat;
+  if (lastId > 0) return changesFormat;
+  return tokens.size > 0 ? tokensVersion : formatVersion;
 }
 
 /** Returns the inner machine's part of a snapshot. */
@@ -72,13 +80,12 @@ export async function* innerSlices(slices: AsyncIterable<Uint8Array>): AsyncGene
   }
 }
 
-/** Rewrites a snapshot, replacing its sequence number with `next(sequence)`. */
-export async function* withSequenceGap(
+/** Marks a snapshot as a restored backup, and replaces its sequence number with `next(sequence)`. */
+export async function* asRestoredBackup(
   slices: AsyncIterable<Uint8Array>,
   next: (sequence: number) => number,
 ): AsyncGenerator<Uint8Array> {
   const begin = new CborWriter();
-  const writer = new CborWriter();
   let isChanged = false;
   for await (const slice of slices) {
     if (isChanged) {
@@ -91,9 +98,9 @@ export async function* withSequenceGap(
     const end = endFrame.length + (bytes.length < endFrame.length ? Infinity : view.getUint32(0));
     if (bytes.length < end) continue;
     const item = decodeCbor(bytes.subarray(endFrame.length, end));
-    const head = Array.isArray(item) ? item : [];
-    const later = integerFrom(next(headFrom(head).sequence), 0, maxCounter, "the sequence number");
-    yield frameOf(writer, () => writer.value(head.with(2, later)));
+    const head = headFrom(Array.isArray(item) ? item : []);
+    const sequence = integerFrom(next(head.sequence), 0, maxCounter, "the sequence number");
+    yield headFrame({ ...head, sequence, isBackup: true });
     yield bytes.slice(end);
     isChanged = true;
   }
@@ -169,17 +176,19 @@ export interface SnapshotHead {
   readonly tokens: TokenTable;
   /** The id of the last speculative entry; 0 for none. */
   readonly lastId: number;
+  /** Whether a restore has made this snapshot from a backup. */
+  readonly isBackup?: boolean;
 }
 
 /** Decodes the first frame. Throws a {@link ShapeError}. */
 export function headFrom(fields: readonly CborValue[]): SnapshotHead {
   const [found, version] = fields;
-  const isKnownFormat = version === formatVersion || version === tokensVersion || version === changesFormat;
+  const isKnownFormat = [formatVersion, tokensVersion, changesFormat, backupFormat].some((known) => known === version);
   if (found !== magic || !isKnownFormat) {
     throw new ShapeError("this is not a snapshot of a served machine, or it is from another version of Balsa");
   }
   const { sequence, clusterTimeMs, count, tokens, lastId } = fromValue(headLayout, fields);
-  return { sequence, clusterTimeMs, count, tokens: new TokenTable(tokens), lastId };
+  return { sequence, clusterTimeMs, count, tokens: new TokenTable(tokens), lastId, isBackup: version === backupFormat };
 }
 
 /** Builds a session table from the session frames of a snapshot. Both methods throw on invalid data. */

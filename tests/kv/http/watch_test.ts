@@ -115,6 +115,12 @@ slow.test("http: in a sharded store, a quiet watch advances too, and a watch end
     assertEquals(stream.hasEnded, true);
   }));
 
+slow.test("http: a watch of a sharded store accepts the 16 digits of an index of 256 shards", () =>
+  withShardedApi(async (client) => {
+    const [first] = await take(await client.open("GET /v1/watch", { "last-event-id": "7226990025244672" }), 1);
+    assertEquals(first?.event, "reset");
+  }));
+
 async function assertGracefulClose(client: ApiClient, simulation: Simulation): Promise<void> {
   await client.send("PUT /v1/kv/a", "1");
   const open = collect(await client.open("GET /v1/watch?key=a"));

@@ -4,6 +4,7 @@
  * continues. Of two related stores, the one that was restored last *supersedes* the other.
  */
 import { assert, assertEquals } from "@std/assert";
+import { addIndex } from "../../../kv/shards/combined_index.ts";
 import { groupCommandCodec } from "../../../kv/shards/commands.ts";
 import { firstConfiguration, maxShardCount } from "../../../kv/shards/config.ts";
 import { ShardGroupMachine } from "../../../kv/shards/machine/machine.ts";
@@ -14,7 +15,7 @@ import {
   restoredSequence,
   supersedes,
 } from "../../../kv/shards/store_identity.ts";
-import { scopedIdsSince } from "../../../raft/core/version.ts";
+import { currentVersion, scopedIdsSince } from "../../../raft/core/version.ts";
 import { maxCounter } from "../../../raft/common/encoding/fields.ts";
 import { realClock, realRandom } from "../../../raft/common/ports/clock.ts";
 import { configuration } from "./some_groups.ts";
@@ -52,24 +53,39 @@ Deno.test("store ids: the lineage is bounded, and keeps the newest stores", () =
   assert(store.length < 600, store);
 });
 
-Deno.test("sequence numbers: the replicated formulas are unchanged, and the sum over all shards stays a safe integer", () => {
-  assertEquals(firstShardSequence(256, nowMs), 3_534_796_800_000);
-  const saved = firstShardSequence(256, nowMs) + 5;
-  assertEquals(restoredSequence(storeAt(nowMs + 10), 256, saved, nowMs), saved + 2 ** 38 + 160);
-  assertEquals(restoredSequence("id of an earlier release", 256, saved, nowMs), saved + 2 ** 38);
-  assert(restoredSequence(storeAt(nowMs - 10), 256, saved, nowMs) > saved + 2 ** 38);
-  assertEquals(restoredSequence(storeAt(nowMs), 256, 5, nowMs), saved - 5 + 2 ** 38, "above a new shard");
-  for (const count of [1, 256, 257, 1_000, maxShardCount]) {
-    const [savedMs, restoredMs] = [Date.UTC(2070, 0), Date.UTC(2071, 0)];
-    const sequence = restoredSequence(storeAt(restoredMs), count, firstShardSequence(count, savedMs), savedMs);
-    assert(Number.isSafeInteger(count * sequence), `${count} shards`);
-    for (const wrongMs of [0, 8e15]) assert(firstShardSequence(count, wrongMs) < maxCounter / 4);
+Deno.test("sequence numbers: the replicated formulas are unchanged", () => {
+  assertEquals(firstShardSequence(256, nowMs, 12), 3_534_796_800_000);
+  assertEquals(firstShardSequence(maxShardCount, nowMs, 12), 3_534_796_800_000 / 16);
+  assertEquals(firstShardSequence(maxShardCount, nowMs, 13), 16 * nowMs - 2 ** 39);
+  const saved = firstShardSequence(256, nowMs, 13) + 5;
+  assertEquals(restoredSequence(storeAt(nowMs + 10), saved, nowMs), 16 * nowMs + 160);
+  assertEquals(restoredSequence("id of an earlier release", saved, nowMs), 16 * nowMs);
+  assert(restoredSequence(storeAt(nowMs - 10), saved, nowMs) > saved + 2 ** 38);
+  for (const version of [12, 13]) {
+    for (const wrongMs of [0, 8e15]) assert(firstShardSequence(1, wrongMs, version) < maxCounter / 4);
+  }
+});
+
+Deno.test("sequence numbers: a restore exceeds 64 restores in a row by 0.17.0, each of which added 2^38", () => {
+  const first = firstShardSequence(1, nowMs, 12);
+  assert(restoredSequence(storeAt(nowMs), first, nowMs) > first + 64 * 2 ** 38);
+});
+
+Deno.test("sequence numbers: the index of all shards is a safe integer, which each command changes", () => {
+  for (const count of [1, 256, 1_000, maxShardCount]) {
+    for (const year of [2027, 2070]) {
+      const indexes = Array.from({ length: count }, () => restoredSequence(storeAt(Date.UTC(year, 0)), 0, nowMs));
+      const sum = indexes.reduce(addIndex, 0);
+      assert(Number.isSafeInteger(sum + 1), `${count} shards`);
+      assertEquals(indexes.with(0, indexes[0] + 1).reduce(addIndex, 0), sum + 1);
+    }
   }
 });
 
 Deno.test("sequence numbers: new shards start at a time-based number only if the configure command sets isScoped", () => {
   for (const isScoped of [false, true]) {
     const machine = new ShardGroupMachine(1);
+    machine.usesVersion(currentVersion, nowMs);
     for (const [index, next] of [firstConfiguration(2), configuration(1, 1, 1)].entries()) {
       const command = groupCommandCodec.decode(
         groupCommandCodec.encode({ kind: "configure", configuration: next, isScoped }),
@@ -77,6 +93,6 @@ Deno.test("sequence numbers: new shards start at a time-based number only if the
       assertEquals(groupCommandCodec.sinceOf?.(command), isScoped ? scopedIdsSince : 0);
       machine.apply(command, { index, term: 1, clusterTimeMs: nowMs });
     }
-    assertEquals(machine.state.serving.get(1)?.sequence, isScoped ? firstShardSequence(2, nowMs) : 0);
+    assertEquals(machine.state.serving.get(1)?.sequence, isScoped ? firstShardSequence(2, nowMs, currentVersion) : 0);
   }
 });

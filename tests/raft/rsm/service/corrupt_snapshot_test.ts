@@ -2,7 +2,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
 import { repairSessions } from "../../../../raft/replicate/speculation/legacy_session_repair.ts";
-import { headFrame, withSequenceGap } from "../../../../raft/rsm/service/session_snapshot.ts";
+import { asRestoredBackup, headFrame } from "../../../../raft/rsm/service/session_snapshot.ts";
 import { SessionTable } from "../../../../raft/rsm/service/session_table.ts";
 import { TokenTable } from "../../../../raft/rsm/service/tokens.ts";
 import { protocol } from "./line_cluster.ts";
@@ -14,9 +14,9 @@ Deno.test("session snapshot: the head frame may arrive byte by byte, but must be
     const slices = async function* (): AsyncGenerator<Uint8Array> {
       for (const byte of bytes) yield Uint8Array.of(byte);
     };
-    return (await Array.fromAsync(withSequenceGap(slices(), (sequence) => sequence + 10))).flatMap((one) => [...one]);
+    return (await Array.fromAsync(asRestoredBackup(slices(), (sequence) => sequence + 10))).flatMap((one) => [...one]);
   };
-  assertEquals(await rewrite(headFrame(head)), [...headFrame({ ...head, sequence: 15 })]);
+  assertEquals(await rewrite(headFrame(head)), [...headFrame({ ...head, sequence: 15, isBackup: true })]);
   await assertRejects(() => rewrite(headFrame(head).subarray(0, -1)), ShapeError, "truncated");
 });
 

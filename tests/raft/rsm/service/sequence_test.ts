@@ -1,43 +1,93 @@
 /** The sequence numbers with which new and restored clusters start. */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertGreater, assertLess } from "@std/assert";
 import { maxCounter } from "../../../../raft/common/encoding/fields.ts";
 import {
   clusterScale,
   firstSequence,
+  legacyFirstSequence,
+  legacySequenceAfterLoss,
   sequenceAfterLoss,
+  shardScale,
   skippedNumbers,
 } from "../../../../raft/rsm/service/sequence.ts";
 
 const dayMs = 86_400_000;
 const nowMs = Date.UTC(2027, 0);
+const step = 2 ** 39;
+const scales = [clusterScale, shardScale];
 
 Deno.test("sequence: the results of the formulas must never change, because they affect the replicated state", () => {
-  assertEquals(firstSequence(nowMs), 115_120_742_400_000);
-  assertEquals(sequenceAfterLoss(7, nowMs - dayMs, nowMs), 115_120_742_400_000 + 2 ** 39);
+  assertEquals(legacyFirstSequence(nowMs), 115_120_742_400_000);
+  assertEquals(legacySequenceAfterLoss(7, nowMs - dayMs, nowMs, false), 115_120_742_400_000 + step);
+  assertEquals(firstSequence(nowMs, clusterScale), 115_120_742_400_000 + 63 * step);
+  assertEquals(sequenceAfterLoss(7, nowMs - dayMs, nowMs, clusterScale), 115_120_742_400_000 + 64 * step);
+  assertEquals(firstSequence(nowMs, shardScale), 28_780_185_600_000 - step);
+  assertEquals(sequenceAfterLoss(7, nowMs - dayMs, nowMs, shardScale), 28_780_185_600_000);
 });
 
-Deno.test("sequence: whichever backup is restored, the restored cluster issues higher numbers than earlier clusters", () => {
-  const first = firstSequence(nowMs - 90 * dayMs);
-  for (const sequence of [0, first, sequenceAfterLoss(first, nowMs - 9 * dayMs, nowMs - 8 * dayMs)]) {
-    const yesterdays = sequenceAfterLoss(sequence + 100, nowMs - dayMs, nowMs);
-    const todays = sequenceAfterLoss(sequence + 200, nowMs - 1000, nowMs + 1000);
-    const again = sequenceAfterLoss(sequence + 100, nowMs - dayMs, nowMs + 2000);
-    assert(firstSequence(nowMs) < yesterdays && yesterdays < todays && todays < again);
+Deno.test("sequence: a restore resumes at the number of its time, whichever backup it is given", () => {
+  for (const scale of scales) {
+    const backups = [{ sequence: firstSequence(nowMs, scale) + 9, savedMs: nowMs }];
+    let timeMs = nowMs;
+    for (const pauseMs of [1, 1_000, 60 * dayMs, 1, 500 * dayMs, 1_000]) {
+      timeMs += pauseMs;
+      const resumed = new Set(
+        backups.map(({ sequence, savedMs }) => sequenceAfterLoss(sequence, savedMs, timeMs, scale)),
+      );
+      assertEquals(resumed.size, 1);
+      const [sequence = 0] = resumed;
+      assertGreater(sequence, Math.max(...backups.map(({ sequence }) => sequence)));
+      // Until its first command, a restored state has the cluster time of its backup.
+      backups.push({ sequence, savedMs: nowMs }, { sequence: sequence + 9, savedMs: timeMs });
+    }
   }
 });
 
-Deno.test("sequence: whatever the clock shows, a restore skips the numbers of any lost commands and leaves enough unused numbers", () => {
-  const sequence = firstSequence(nowMs);
-  for (const clockMs of [0, nowMs - 1, nowMs, Date.UTC(2100, 0), 8e15]) {
-    const next = sequenceAfterLoss(sequence, nowMs, clockMs);
-    assert(next >= sequence + skippedNumbers && next < maxCounter - 2 ** 44, `at ${clockMs}`);
+Deno.test("sequence: a restore of the oldest backup exceeds 64 restores in a row by 0.17.0", () => {
+  const first = legacyFirstSequence(nowMs);
+  let sequence = first;
+  for (let day = 0; day < 64; day++) {
+    sequence = legacySequenceAfterLoss(sequence, nowMs + day * dayMs, nowMs + (day + 1) * dayMs, false) + 1_000;
+  }
+  assertGreater(sequenceAfterLoss(first, nowMs, nowMs + 64 * dayMs + 1_000, clusterScale), sequence);
+});
+
+Deno.test("sequence: a state that is ahead of the clock stays ahead, and further losses do not add to its lead", () => {
+  for (const scale of scales) {
+    const first = sequenceAfterLoss(0, nowMs, nowMs, scale) + 70 * step;
+    let sequence = first;
+    for (let second = 0; second < 1_000; second++) {
+      const next = sequenceAfterLoss(sequence + 5, nowMs + second * 1_000, nowMs + (second + 1) * 1_000, scale);
+      assertGreater(next, sequence + 5);
+      sequence = next;
+    }
+    assertLess(sequence, first + step);
   }
 });
 
-Deno.test("sequence: the offset of a recovery grows to 64 steps, and stays there", () => {
-  const step = 2 ** 39;
+Deno.test("sequence: with a clock that is decades off, a first restore skips the numbers of any lost commands and leaves enough unused numbers", () => {
+  for (const scale of scales) {
+    const sequence = firstSequence(nowMs, scale);
+    for (const clockMs of [Date.UTC(2000, 0), nowMs - 1, nowMs, 13 * 2 ** 38 - 1]) {
+      const next = sequenceAfterLoss(sequence, nowMs, clockMs, scale);
+      assert(next >= sequence + skippedNumbers && next < maxCounter - 2 ** 44, `at ${clockMs}`);
+    }
+  }
+});
+
+Deno.test("sequence: a clock in 1970 or beyond 2083 neither lowers nor exhausts the numbers", () => {
+  for (const scale of scales) {
+    const sequence = firstSequence(nowMs, scale);
+    for (const clockMs of [0, Date.UTC(2100, 0), 8e15]) {
+      const next = sequenceAfterLoss(sequence, nowMs, clockMs, scale);
+      assert(next > sequence && next < maxCounter - 2 ** 44, `at ${clockMs}`);
+    }
+  }
+});
+
+Deno.test("sequence: up to cluster version 12, the offset of a recovery grows to 64 steps, and stays there", () => {
   const resumed = [62, 63, 64].map((steps) =>
-    sequenceAfterLoss(firstSequence(nowMs - dayMs) + steps * step, nowMs - dayMs, nowMs, clusterScale)
+    legacySequenceAfterLoss(legacyFirstSequence(nowMs - dayMs) + steps * step, nowMs - dayMs, nowMs, true)
   );
-  assertEquals(resumed, [63, 64, 64].map((steps) => firstSequence(nowMs) + steps * step));
+  assertEquals(resumed, [63, 64, 64].map((steps) => legacyFirstSequence(nowMs) + steps * step));
 });
