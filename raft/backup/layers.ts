@@ -3,7 +3,7 @@
  *
  * | layer | server | after the header (`snapshot_header.ts`) |
  * |---|---|---|
- * | "log" | `RaftServer` | the program's bytes; only the backup has a header, which says so |
+ * | "log" | `RaftServer` | log entries and the program's bytes (`log_backup.ts`); the header says so |
  * | "machine" | `ReplicatedStateMachine` | the machine's bytes |
  * | "service" | a store, `replicate()`, a `Service` | a frame that begins with one of Balsa's magic strings |
  *

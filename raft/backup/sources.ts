@@ -7,26 +7,7 @@ import { encodeSnapshotHeader } from "../common/encoding/snapshot_header.ts";
 import type { EntryId } from "../core/types.ts";
 import type { Position } from "../node/apply/position.ts";
 import { chunksToSave } from "../node/snapshots/snapshot_chunks.ts";
-import type { FileStorage } from "../storage/file_storage.ts";
 import type { TakenView } from "../wire/views.ts";
-
-/** Yields the newest snapshot of a `RaftServer`, with the header of a backup. */
-export async function* newestSnapshot(storage: FileStorage): AsyncGenerator<Uint8Array> {
-  const applied = storage.newestSnapshot;
-  if (applied === null) {
-    throw new Error("a RaftServer's backup is its newest snapshot, and it has none; call snapshot() in its program");
-  }
-  const chunks = storage.readSnapshot();
-  try {
-    // The first read selects the file, so it must begin before a newer one can appear.
-    const first = await chunks.next();
-    yield encodeSnapshotHeader({ applied, clusterTimeMs: 0, replicaDigest: null, machineDigest: null, isOfLog: true });
-    if (!first.done) yield first.value;
-    yield* chunks;
-  } finally {
-    await chunks.return(null);
-  }
-}
 
 /** Returns the entry after which a new cluster continues a state. The state may contain indexes, so they go on. */
 export function lastEntryOf(position: Position | null): EntryId {

@@ -9,7 +9,7 @@ import { invalidNodeOption, NodeOptionsError, validateDirectory } from "./option
 
 /** The option `backups` of a `RaftServer` or a `ReplicatedStateMachine`. */
 export interface BackupOptions {
-  /** Saves backups regularly. A `RaftServer` saves its newest snapshot, without the later commands. */
+  /** Saves backups regularly. */
   readonly backups?: BackupSchedule | undefined;
 }
 

@@ -15,6 +15,9 @@
  * results. The machine's digest is absent if the machine has no `digest()` method. The replica's digest is absent if
  * the state descends from a snapshot in format version 1, or from an `apply` that returned a promise.
  *
+ * Format version 3 has the same header. It marks the backup of a `RaftServer` that has log entries before the machine's
+ * bytes (`backup/log_backup.ts`), so that earlier releases refuse it.
+ *
  * Format version 1 can still be read. It has no digests, so the machine's bytes begin at offset 25.
  *
  * Integers up to 2^53 are exact in a big-endian float64. The index and term duplicate those in the snapshot's metadata,
@@ -25,8 +28,9 @@
 import type { EntryId } from "../../core/types.ts";
 
 const formatVersion = 2;
+const entriesFormat = 3;
 /** Size of the header in bytes, for each format version. */
-const headerBytes: Readonly<Record<number, number>> = { 1: 25, 2: 34 };
+const headerBytes: Readonly<Record<number, number>> = { 1: 25, 2: 34, 3: 34 };
 const hasReplicaDigest = 1;
 const hasMachineDigest = 2;
 const logFlag = 4;
@@ -43,6 +47,8 @@ export interface SnapshotHeader {
   readonly machineDigest: number | null;
   /** Set in the backup of a `RaftServer`, whose stored snapshots have no header. */
   readonly isOfLog?: true;
+  /** Set if that backup also has the entries after the snapshot. */
+  readonly hasEntries?: true;
 }
 
 /** Thrown when bytes are not a valid snapshot. */
@@ -55,7 +61,7 @@ export function encodeSnapshotHeader(header: SnapshotHeader): Uint8Array {
   const { replicaDigest, machineDigest } = header;
   const bytes = new Uint8Array(headerBytes[formatVersion] ?? 0);
   const view = new DataView(bytes.buffer);
-  view.setUint8(0, formatVersion);
+  view.setUint8(0, header.hasEntries ? entriesFormat : formatVersion);
   view.setFloat64(1, header.clusterTimeMs);
   view.setFloat64(9, header.applied.index);
   view.setFloat64(17, header.applied.term);
@@ -71,7 +77,7 @@ function headerBytesOf(version: number): number {
   const bytes = headerBytes[version];
   if (bytes !== undefined) return bytes;
   throw new SnapshotFormatError(
-    `Cannot restore snapshot: it has format version ${version}, but this program supports 1 to ${formatVersion}`,
+    `Cannot restore snapshot: it has format version ${version}, but this program supports 1 to ${entriesFormat}`,
   );
 }
 
@@ -84,6 +90,7 @@ function decodeHeader(bytes: Uint8Array): SnapshotHeader {
     replicaDigest: (known & hasReplicaDigest) === 0 ? null : view.getUint32(26),
     machineDigest: (known & hasMachineDigest) === 0 ? null : view.getUint32(30),
     ...(known & logFlag) !== 0 && { isOfLog: true },
+    ...view.getUint8(0) === entriesFormat && { hasEntries: true },
   };
 }
 

@@ -10,6 +10,7 @@
  */
 import { type Backup, BackupError, type BackupInfo, type SavedState, saveFile } from "../../backup/file.ts";
 import { type BackupLayer, layerOf } from "../../backup/layers.ts";
+import { logStateOf } from "../../backup/log_backup.ts";
 import { checkIsFirst, createCluster, failureOf, type FirstNode } from "../../backup/new_cluster.ts";
 import { encodeSnapshotHeader, openSnapshot } from "../../common/encoding/snapshot_header.ts";
 import { absolutePath } from "../../common/platform/paths.ts";
@@ -52,7 +53,7 @@ const saveCheck = new OptionsCheck<SaveBackupOptions>(TypeError, {
 /**
  * Saves a point-in-time copy of a running cluster's state to the file `path`. If that file exists, it is overwritten.
  * Works for any replicated state machine. `addresses` are the `HOST:PORT` addresses of nodes of the cluster. The state
- * is read from a follower if there is one. A `RaftServer` provides its newest snapshot, without the later commands.
+ * is read from a follower if there is one.
  */
 export function saveBackup(
   path: string,
@@ -124,7 +125,8 @@ const restoreCheck = new OptionsCheck<RestoreOptions>(invalidNodeOption, {
  * Creates the data directory of a new cluster's first node. On failure it throws a {@link BackupError} and changes
  * nothing.
  */
-export async function restoreBackup({ info, chunks }: Backup, options: RestoreOptions): Promise<void> {
+export async function restoreBackup(backup: Backup, options: RestoreOptions): Promise<void> {
+  const { info, chunks } = backup;
   restoreCheck.assert("restoreBackup()", options);
   const { id, peers, dataDir, clusterName = "balsa", platform = realDisk } = options;
   validateNodeOptions({ ...options, listen: "127.0.0.1:0" });
@@ -137,8 +139,9 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
   const layer = await layerOf(chunks());
   await createCluster(node, async () => {
     await checkIsEmpty(node);
-    const stored = forNewCluster(chunks(), layer, clock.wallMs());
-    return { layer, last: info.last, formerIds: [info.clusterId], chunks: stored };
+    const formerIds = [info.clusterId];
+    if (layer === "log") return { layer, formerIds, ...await logStateOf(backup) };
+    return { layer, formerIds, last: info.last, chunks: forNewCluster(chunks(), layer, clock.wallMs()) };
   });
 }
 
@@ -163,7 +166,7 @@ async function* forNewCluster(
   nowMs: number,
 ): AsyncGenerator<Uint8Array> {
   const { header, chunks: state } = await openSnapshot(chunks);
-  if (layer !== "log") yield encodeSnapshotHeader(header);
+  yield encodeSnapshotHeader(header);
   if (layer !== "service") return yield* state;
   yield* asRestoredBackup(state, (sequence) => sequenceAfterLoss(sequence, header.clusterTimeMs, nowMs, clusterScale));
 }

@@ -7,7 +7,7 @@ import { assertEquals } from "@std/assert";
 import { openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import type { Backup, DurableState } from "../../../raft/mod.ts";
-import { fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";
+import { type FetchedView, fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";
 import type { LayerContext, Program } from "../../support/layers.ts";
 
 type Cluster = LayerContext["cluster"];
@@ -55,7 +55,11 @@ export class Database {
 
 /** Fetches a backup into memory. */
 export async function fetchBackup(cluster: Pick<Cluster, "addresses" | "platform">): Promise<Backup> {
-  const view = await fetchView(cluster.addresses, cluster.platform());
+  return await backupOf(await fetchView(cluster.addresses, cluster.platform()));
+}
+
+/** Reads the rest of a view into memory. */
+export async function backupOf(view: FetchedView): Promise<Backup> {
   const parts = await Array.fromAsync(view.chunks, (chunk) => chunk.slice());
   async function* chunks(): AsyncGenerator<Uint8Array> {
     yield* parts;

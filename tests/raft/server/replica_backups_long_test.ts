@@ -1,7 +1,7 @@
 /** The backups of the two lower layers, with real files, sockets and commands. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { RaftServer, ReplicatedStateMachine } from "../../../mod.ts";
-import { BackupError, NodeOptionsError, saveBackup } from "../../../raft/mod.ts";
+import { BackupError, saveBackup } from "../../../raft/mod.ts";
 import { sourceOf } from "../../../raft/rsm/machine/state_machine.ts";
 import { TestCertificates } from "../../support/certificates.ts";
 import { freeAddress } from "../../support/free_ports.ts";
@@ -93,21 +93,33 @@ Deno.test("a machine saves scheduled backups, and serves its state only to its o
   assertEquals(await restored.read(null), "old");
 });
 
-Deno.test("a RaftServer backs up its newest snapshot, and says what is missing", async () => {
+Deno.test("the scheduled backups of a RaftServer, and those of the command, have the commands after its snapshot", async () => {
   using test = setUp();
-  const backups = { directory: `${test.path}/backups`, everyMs: 1_000 };
-  const options = { ...test.node("data"), apply() {}, backups };
-  await assertRejects(() => RaftServer.start(options), NodeOptionsError, "add `restore`");
-  await using raft = await RaftServer.start({ ...options, restore: test.machine.restore });
-  const { index } = await raft.propose(new Uint8Array(1));
-  await assertRejects(() => saveBackup(`${test.path}/file`, [raft.address]), BackupError, "call snapshot()");
-  await raft.snapshot(index, new Uint8Array());
-  await until("a backup", () => test.messageOf("backupSaved") !== undefined);
-  const printed = await runScript(
-    `balsa snapshot save file --servers ${raft.address}; balsa snapshot verify file; ! balsa snapshot export file`,
-    test.path,
-  );
-  for (const part of [`entry ${index}`, "lacks the commands", "only its own program", "not a snapshot of the key"]) {
-    assertStringIncludes(printed, part);
+  const { state, machine: { restore } } = test;
+  const program = { restore, apply: ({ data }) => state.text += new TextDecoder().decode(data) };
+  const node = test.node("data");
+  {
+    await using raft = await RaftServer.start({ ...node, ...program });
+    const { index } = await raft.propose(new TextEncoder().encode("a"));
+    await raft.snapshot(index, new TextEncoder().encode("a"));
+    const last = await raft.propose(new TextEncoder().encode("b"));
+    const printed = await runScript(
+      `balsa snapshot save file --servers ${raft.address}; balsa snapshot verify file; ! balsa snapshot export file`,
+      test.path,
+    );
+    for (const part of [`entry ${last.index}`, "only its own program", "not a snapshot of the key"]) {
+      assertStringIncludes(printed, part);
+    }
+  }
+  {
+    await using _raft = await RaftServer.start({ ...node, ...program, backups: { directory: `${test.path}/backups` } });
+    await until("a backup", () => test.messageOf("backupSaved") !== undefined);
+  }
+  await runScript("balsa snapshot restore file --data saved; balsa snapshot restore backups/* --data due", test.path);
+  for (const name of ["saved", "due"]) {
+    state.text = "";
+    await using raft = await RaftServer.start({ ...test.node(name), ...program });
+    await raft.readBarrier();
+    assertEquals(state.text, "ab", name);
   }
 });

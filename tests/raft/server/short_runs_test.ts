@@ -32,14 +32,10 @@ const layers = {
     const raft = await RaftServer.start({
       ...options,
       apply: () => void count++,
-      async restore(chunks) {
-        for await (const chunk of chunks) count = chunk[0] ?? count;
-      },
     });
     return Object.assign(raft, {
       async add() {
-        const { index } = await raft.propose(new Uint8Array(1));
-        await raft.snapshot(index, Uint8Array.of(count));
+        await raft.propose(new Uint8Array(1));
         return count;
       },
     });
@@ -95,8 +91,7 @@ for (const [layer, start] of Object.entries(layers)) {
     using folder = new TemporaryFolder();
     const path = `${folder.path}/backup`;
     await using node = await start(portless(`${folder.path}/data`));
-    if (layer === "RaftServer") await assertRejects(() => node.saveBackup(path), BackupError, "call snapshot()");
-    else await node.saveBackup(path);
+    await node.saveBackup(path);
     await node.add();
     const info = await node.saveBackup(path);
     await assertRejects(() => node.saveBackup(folder.path), BackupError, "it is not a file");
