@@ -44,6 +44,8 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     operations: "backup compared with the model",
     order: "burst of calls in order",
     rebuilds: "cluster replaced under its clients",
+    generations: "backup of an earlier generation restored",
+    suspends: "whole cluster suspended",
     layers: "command forwarded",
     recoveries: "cluster recovered from a directory",
     deploys: "state migrated",

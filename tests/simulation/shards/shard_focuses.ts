@@ -15,6 +15,8 @@ export const shardScenarioNames = [
   "collections",
   "live",
   "order",
+  "generations",
+  "suspends",
   "crossings",
 ] as const;
 
