@@ -121,7 +121,8 @@ Deno.test("disk export: prints the keys of a shard group", () =>
     await server[Symbol.asyncDispose]();
     assertEquals((await exported(serving.dataDir, "--before", time)).keys, ["a", "b", "c", "d"]);
     const { entries: [expiring] } = await exported(serving.dataDir, "--before", time, "--prefix", "c");
-    assert(expiring.ttlMs > 0 && expiring.ttlMs <= 600_000);
+    const remainingMs = expiring.expiresAtMs - Date.now();
+    assert(remainingMs > 0 && remainingMs <= 600_000);
     assertEquals((await exported(serving.dataDir)).keys, ["a", "b", "d"]);
   }));
 
