@@ -9,13 +9,13 @@ import { pauseMs } from "../window.ts";
 /** The lowest throughput that a disk is presumed to have, in cost per millisecond. */
 const minRate = 250;
 /** Disks may fall to this share of their best rate. It exceeds a half, so that one request can be compared with two. */
-const minRateShare = 2 / 3;
+export const minRateShare = 2 / 3;
 /** A write may contain this much besides the lane's requests: the log's filler, and the entries of other lanes. */
-const otherCost = 64 * 1024;
+export const otherCost = 64 * 1024;
 /** A single request that takes this many milliseconds would let a burst time out if the others followed one by one. */
 const slowRequestMs = 600;
 /** A slow fsync is recent for this many milliseconds. */
-const recentMs = 10_000;
+export const recentMs = 10_000;
 
 /** A lane's wait for the disks. */
 interface Pause {

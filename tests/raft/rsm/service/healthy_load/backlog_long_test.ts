@@ -53,26 +53,35 @@ for (const bytesPerMs of [400, 2_000]) {
   });
 }
 
-for (const [bytesPerMs, leaseMs] of [[400, 10_000], [1_000, 5_000], [2_000, 3_000]] as const) {
-  test(`backlog: a sudden burst on disks of ${bytesPerMs} kB/s keeps a lock of ${leaseMs} ms`, {
-    disks: { kind: "throttled", ms: 10, bytesPerMs },
-  }, async (cluster) => {
-    const { simulation } = cluster;
-    const clerk = unordered(cluster.client());
-    await clerk.put("key", "");
-    const lock = await cluster.client("holder").lock("lock", { leaseMs });
-    const value = new Uint8Array(50_000);
-    const durationMs = 4 * leaseMs;
-    const endMs = simulation.nowMs + durationMs;
-    let writtenBytes = 0;
-    const work = async (): Promise<void> => {
-      while (simulation.nowMs < endMs) {
-        await clerk.put("key", value).then(() => writtenBytes += value.length, () => simulation.sleep(10));
-      }
-    };
-    for (let worker = 0; worker < 200; worker++) void work();
-    await simulation.sleep(durationMs);
-    assert(lock.isHeld, "the lock was lost");
-    assertLess(0.7, writtenBytes / (bytesPerMs * durationMs));
-  });
+const bursts = [
+  { name: "a sudden burst", clients: 1, isOrdered: false },
+  // The puts of each client wait for their key, and then join into requests of over 1 MB.
+  { name: "a burst of eight clients on one key", clients: 8, isOrdered: true },
+];
+
+for (const { name, clients, isOrdered } of bursts) {
+  for (const [bytesPerMs, leaseMs] of [[400, 10_000], [1_000, 5_000], [2_000, 3_000]] as const) {
+    test(`backlog: ${name} on disks of ${bytesPerMs} kB/s keeps a lock of ${leaseMs} ms`, {
+      disks: { kind: "throttled", ms: 10, bytesPerMs },
+    }, async (cluster) => {
+      const { simulation } = cluster;
+      const clerks = Array.from({ length: clients }, () => isOrdered ? cluster.client() : unordered(cluster.client()));
+      await Promise.all(clerks.map((clerk) => clerk.put("key", "")));
+      const lock = await cluster.client("holder").lock("lock", { leaseMs });
+      const value = new Uint8Array(50_000);
+      const durationMs = 6 * leaseMs;
+      const endMs = simulation.nowMs + durationMs;
+      let writtenBytes = 0;
+      const work = async (worker: number): Promise<void> => {
+        const clerk = clerks[worker % clients]!;
+        while (simulation.nowMs < endMs) {
+          await clerk.put("key", value).then(() => writtenBytes += value.length, () => simulation.sleep(10));
+        }
+      };
+      for (let worker = 0; worker < 200; worker++) void work(worker);
+      await simulation.sleep(durationMs);
+      assert(lock.isHeld, "the lock was lost");
+      assertLess(0.7, writtenBytes / (bytesPerMs * durationMs));
+    });
+  }
 }
