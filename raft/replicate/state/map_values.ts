@@ -19,7 +19,9 @@ const handler: Required<Pick<ProxyHandler<Properties>, "get" | "has" | "set">> =
     if (typeof key === "symbol") return key === Symbol.toPrimitive ? plainString : undefined;
     if (!InheritedNames.has(key)) return undefined;
     const names = current.run?.names;
-    return names ? names.lookUp(key, handler.get) : target[key];
+    if (!names) return target[key];
+    // A tail call would remove this trap from Bun's stack, in which the lookup finds its reader.
+    return names.lookUp(key, handler.get) ?? undefined;
   },
   has: Object.hasOwn,
   set(target, key, value): boolean {

@@ -37,12 +37,20 @@ export class Readers {
 function readerOf(trap: AnyFunction, code: AnyFunction | undefined): Reader {
   if (code === undefined) return "unknown";
   const frames = framesBelow(trap);
-  const depth = frames.length - framesBelow(code).length;
   const readerFrame = frames[0] ?? "";
+  const callerCount = framesBelow(code).length;
+  if (callerCount === 0) return readerWithoutCode(readerFrame);
+  const depth = frames.length - callerCount;
   const codeFrame = frames[depth - 1] ?? "";
   if (depth === 1 || isInlineCallback(readerFrame, codeFrame, code)) return "itself";
   // In a program that is itself a package, its own functions look like those of a library.
   return libraryFrame.test(readerFrame) && !libraryFrame.test(codeFrame) ? "library" : "unknown";
+}
+
+/** A bound function has no frame. On Bun, nor has one that ends in a call, as `names.map(…)` does. */
+function readerWithoutCode(readerFrame: string): Reader {
+  if (libraryFrame.test(readerFrame)) return "library";
+  return "Bun" in globalThis && readerFrame.includes("at <anonymous> ") ? "itself" : "unknown";
 }
 
 /** Whether the reader is anonymous, and no further from the running line of `code` than that function is long. */

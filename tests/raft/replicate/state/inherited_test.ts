@@ -38,7 +38,9 @@ const advised = {
   cloned: (state: State) => isEqual(structuredClone(state.user), user),
   checked: (state: State) => state.players.every((name) => !Object.hasOwn(state.scores, name) || scoreOf(state, name)),
   printed: ({ user, users }: State) =>
-    [inspect, Deno.inspect].every((show) => /Ada.*Ada/.test(show([user, users.get(1)]))),
+    [inspect, "Deno" in globalThis ? Deno.inspect : inspect].every((show) =>
+      /Ada.*Ada/.test(show([user, users.get(1)]))
+    ),
 };
 
 const lookingUp = {

@@ -87,13 +87,14 @@ Deno.test("state: common JavaScript idioms have the same results and effects as 
 Deno.test("state: a computed or stored key such as 'constructor' does not find a member of Object.prototype", async () => {
   await using node = await start(() => ({ accounts: {} as Record<string, { cents: number }>, payee: "constructor" }));
   const pay = (account: { cents: number } | undefined): boolean => account !== undefined && ++account.cents !== 0;
-  // The step is not the command itself, so its read looks like a comparison of constructors.
+  // In a function of its own, the read looks like a comparison of constructors.
+  const payTo = ({ accounts }, name: string): boolean => pay(accounts[name]);
   const refused = (call: Promise<unknown>) => assertRejects(() => call, StateError, 'Cannot read "constructor"');
-  await refused(node.run((s, name) => pay(s.accounts[name.toLowerCase()]), "Constructor"));
+  await refused(node.run((s, name) => payTo(s, name.toLowerCase()), "Constructor"));
   assertEquals(await node.run((s, name) => pay(s.accounts[name.trim()]), " toString"), false);
-  await refused(node.run((s) => pay(s.accounts[s.payee])));
+  await refused(node.run((s) => payTo(s, s.payee)));
   assertEquals(await node.read((s) => pay(s.accounts[s.payee])), false);
-  assertEquals(await node.run((s) => Object.hasOwn(s.accounts, s.payee) && pay(s.accounts[s.payee])), false);
+  assertEquals(await node.run((s) => Object.hasOwn(s.accounts, s.payee) && payTo(s, s.payee)), false);
   const name: string = "toString";
   assertEquals(await node.read((s) => s.accounts[name] === undefined && s.payee.toString()), "constructor");
 });
