@@ -23,7 +23,7 @@
  *
  * @module
  */
-import { capacityFor, type HeapLimit } from "../common/platform/memory_limit.ts";
+import { capacityFor, capacityOfGrownHeap, type HeapLimit } from "../common/platform/memory_limit.ts";
 import { defaultTiming, electionTimeoutMs, type Timing } from "../node/contracts/timing.ts";
 import { invalidNodeOption } from "../server/open.ts";
 import type { Stored } from "./program/program.ts";
@@ -66,7 +66,8 @@ export class StateLimits {
 
   /** Throws if `quotaBytes` is invalid. */
   constructor({ quotaBytes, timing, platform }: LimitOptions) {
-    this.fitBytes = Math.min(Math.floor(capacityFor(heapUse, platform)), Number.MAX_SAFE_INTEGER);
+    const capacityBytes = Math.min(capacityFor(heapUse, platform), capacityOfGrownHeap(heapUse.programBytes, platform));
+    this.fitBytes = Math.min(Math.floor(capacityBytes), Number.MAX_SAFE_INTEGER);
     this.quotaBytes = quotaBytes ?? this.fitBytes;
     if (!Number.isInteger(this.quotaBytes) || this.quotaBytes < mebibyte) {
       throw invalidNodeOption(

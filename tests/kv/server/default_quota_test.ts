@@ -29,15 +29,15 @@ async function quotasWith({ option = "", variable = "", permissions = ["-A"], ar
   return JSON.parse(new TextDecoder().decode(stdout)).map((bytes: number) => Math.floor(bytes / mebibyte));
 }
 
-const untunedQuotas = [32, 81];
-const tunedQuotas = [64, 218];
+const untunedQuotas = [32, 54];
+const tunedQuotas = [64, 169];
 const rows = [
   ["no flags", {}, untunedQuotas],
   ["flags on the command line", { option: tuned }, tunedQuotas],
   ["flags in DENO_V8_FLAGS", { variable: tuned, permissions: ["-S", "-R", "-E"] }, tunedQuotas],
   ["flags that it may not read", { option: tuned, variable: tuned, permissions: ["-S", "-R"] }, untunedQuotas],
   ["flags that are the program's arguments", { args: [`--v8-flags=${tuned}`] }, untunedQuotas],
-  ["a command line that overrides the variable", { variable: tuned, option: "--heap-growing-percent=700" }, [16, 40]],
+  ["a command line that overrides the variable", { variable: tuned, option: "--heap-growing-percent=700" }, [16, 19]],
 ] as const;
 
 for (const [name, surroundings, expected] of rows) {

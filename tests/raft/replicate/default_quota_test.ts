@@ -17,7 +17,7 @@ const smallHeap = { v8Flags: "--max-heap-size=259,--max-semi-space-size=1", node
 // An old generation of 256 MiB gives 157 MiB, and one of 64 MiB gives 29.
 const rows: readonly Row[] = [
   { name: "a container of 512 MiB", ...smallHeap, containerMiB: 512, quotaMiB: 143 },
-  { name: "a container of 256 MiB", ...smallHeap, containerMiB: 256, quotaMiB: 82 },
+  { name: "a container of 256 MiB", ...smallHeap, containerMiB: 256, quotaMiB: 56 },
   {
     name: "a worker with the young generation of Node 24",
     worker: { maxOldGenerationSizeMb: 64, maxYoungGenerationSizeMb: 192 },
