@@ -6,6 +6,7 @@ import { encodeSnapshotHeader } from "../../../raft/common/encoding/snapshot_hea
 import { BackupError, restoreBackup } from "../../../raft/mod.ts";
 import { fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";
 import { snapshotLine, testLayer } from "../../support/layers.ts";
+import { slow } from "../../support/slow.ts";
 import { TemporaryFolder } from "./files.ts";
 import { backupOf, Database, fetchBackup } from "./support.ts";
 
@@ -66,7 +67,7 @@ testLayer("RaftServer", "a restored log without a snapshot rebuilds a state on d
   assertEquals(await node.read(), ["a"]);
 });
 
-testLayer(
+slow(testLayer)(
   "RaftServer",
   "a slow backup keeps its entries while later snapshots replace them",
   { size: 1 },

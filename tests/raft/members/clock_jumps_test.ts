@@ -2,6 +2,7 @@
 import { assert, assertAlmostEquals, assertEquals, assertLess } from "@std/assert";
 import { encodeRequest } from "../../../raft/members/shared/protocol.ts";
 import { simulatedTests, started } from "../../support/simulate.ts";
+import { slow } from "../../support/slow.ts";
 import { AppCluster } from "../replicate/app_cluster.ts";
 
 const hourMs = 3_600_000;
@@ -48,7 +49,7 @@ test("a leader whose clock alone jumps is soon outvoted, even while a member is 
   assertAlmostEquals(await clerk.ttl("key"), 600_000, 2_000);
 });
 
-test("a leader that gets no answers goes on with the time from before its jump", async (cluster, simulation) => {
+slow(test)("a leader that gets no answers goes on with the time from before its jump", async (cluster, simulation) => {
   await using clerk = cluster.client();
   await clerk.put("key", "value", { ttlMs: 600_000 });
   silenceClocks(simulation);
@@ -68,17 +69,21 @@ const reminders = {
   },
 };
 
-test("a timer that is set right after a suspend waits for its whole delay", reminders, async (cluster, simulation) => {
-  const app = cluster.server(cluster.leader());
-  await app.call.look();
-  jump(cluster, cluster.ids);
-  await app.call.set(20_000);
-  await simulation.sleep(15_000);
-  assert(!(await app.call.look()).hasRung);
-  await cluster.until("the timer", async () => (await app.call.look()).hasRung);
-});
+slow(test)(
+  "a timer that is set right after a suspend waits for its whole delay",
+  reminders,
+  async (cluster, simulation) => {
+    const app = cluster.server(cluster.leader());
+    await app.call.look();
+    jump(cluster, cluster.ids);
+    await app.call.set(20_000);
+    await simulation.sleep(15_000);
+    assert(!(await app.call.look()).hasRung);
+    await cluster.until("the timer", async () => (await app.call.look()).hasRung);
+  },
+);
 
-test(
+slow(test)(
   "a jump of the leader's clock alone neither fires a timer nor reaches a command",
   reminders,
   async (cluster, simulation) => {
