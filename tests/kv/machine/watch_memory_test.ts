@@ -3,6 +3,7 @@ import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { fromNow, type WatchSource } from "../../../kv/client/watches/watch.ts";
 import { partBytes, WatchMemory } from "../../../kv/machine/watch_memory.ts";
 import { watchCapacityFor } from "../../../kv/server/quota.ts";
+import { pretendV8Flags } from "../../support/pretended_flags.ts";
 import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { ShardsWatch } from "../../../kv/shards/client/watch.ts";
 import { nextValue } from "../client/watches/watch_set_cluster.ts";
@@ -20,6 +21,7 @@ Deno.test("watch memory: the number of streams follows the heap, the memory limi
     assert(!memory.hasTooManyStreams && memory.takeWaiting(count * 256 * partBytes.inSet));
     return count;
   };
+  using _flags = pretendV8Flags("");
   const smallHeap = watchCapacityFor({ heapLimitBytes: (512 + 96) * mebibyte });
   assertEquals([0, 200 * mebibyte, Infinity].map((bytes) => streams(smallHeap, bytes)), [233, 99, 29]);
   assertEquals(streams(watchCapacityFor({}, () => 512 * mebibyte)), 142);

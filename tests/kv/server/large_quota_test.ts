@@ -8,6 +8,7 @@ import { quotaFor, QuotaPolicy } from "../../../kv/server/quota.ts";
 import { groupCommandCodec } from "../../../kv/shards/commands.ts";
 import { fitsAllowance } from "../../../kv/state/memory.ts";
 import { compactSince } from "../../../kv/version.ts";
+import { pretendV8Flags } from "../../support/pretended_flags.ts";
 import { simulate } from "../../support/simulate.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 
@@ -18,6 +19,7 @@ function machineOf(totalBytes: number) {
   const info = { ...Deno.systemMemoryInfo(), total: totalBytes };
   const stack = new DisposableStack();
   stack.use(stub(Deno, "systemMemoryInfo", () => info));
+  stack.use(pretendV8Flags(""));
   stack.use(stub(process, "constrainedMemory", () => 0));
   return stack;
 }

@@ -8,6 +8,7 @@ import process from "node:process";
 import { KvServer } from "../../../mod.ts";
 import { QuotaPolicy } from "../../../kv/server/quota.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
+import { pretendV8Flags } from "../../support/pretended_flags.ts";
 import { slow } from "../../support/slow.ts";
 
 const mebibyte = 2 ** 20;
@@ -17,8 +18,7 @@ function smallMachine(containerMebibytes = 0) {
   const info = { ...Deno.systemMemoryInfo(), total: 448 * mebibyte };
   const stack = new DisposableStack();
   stack.use(stub(Deno, "systemMemoryInfo", () => info));
-  const { get } = Deno.env;
-  stack.use(stub(Deno.env, "get", (name) => name === "DENO_V8_FLAGS" ? "--heap-growing-percent=50" : get(name)));
+  stack.use(pretendV8Flags("--heap-growing-percent=50"));
   stack.use(stub(process, "constrainedMemory", () => containerMebibytes * mebibyte));
   return stack;
 }
