@@ -21,7 +21,6 @@ export const now: string = new URL("../../../mod.ts", import.meta.url).href;
 export interface Deployment {
   /** The URL of a release's `mod.ts`, or of its bundle. */
   readonly release: string;
-  readonly denoFlags?: readonly string[];
   /** Statements that run before the node starts, and may change `options`. */
   readonly setup?: string;
 }
@@ -158,7 +157,7 @@ export class RollingUpgrade implements AsyncDisposable {
     const { nodes } = this;
     const path = `${nodes.directory}/${id}_node.ts`;
     Deno.writeTextFileSync(path, nodeProgram(deployment));
-    const args = [...denoRun, ...deployment.denoFlags ?? [], path, id, JSON.stringify(nodes.peers), nodes.dataDir(id)];
+    const args = [...denoRun, path, id, JSON.stringify(nodes.peers), nodes.dataDir(id)];
     nodes.spawn(id, { args, stderr: "inherit" });
   }
 
