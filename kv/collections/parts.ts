@@ -1,9 +1,9 @@
 /**
  * Tracks whether a _part_ of a transaction has written: an inner `transact`, or an `insertMany`. Its writes cannot be
- * undone, so a part that fails takes the transaction with it if it has any. Other calls may write meanwhile.
+ * undone, so a part that fails takes the transaction with it if it has any.
  *
- * A write belongs to a part if it has that part's `tx`, or is made in its async context. Neither suffices alone: an inner
- * function may use the outer `tx`, and a limiter may change the context. A wrong context can only refuse a commit.
+ * While a part runs, every write of the attempt counts as its own. But a branch of its `Promise.all` may write after it
+ * has failed. Such a write is recognized by the part's `tx`, or by its async context.
  *
  * @module
  */
@@ -27,7 +27,7 @@ export class Part {
 
   /** Records a write of the current call, which has the `tx` of `given` or else that of the attempt. */
   static recordWrite(attempt: AttemptStatus, given: Part | undefined): void {
-    for (const part of Part.#ofCall(attempt, given)) part.#markWritten();
+    for (const part of Part.#ofCall(attempt, given)) part.markWritten();
   }
 
   static #ofCall(attempt: AttemptStatus, given: Part | undefined): Part[] {
@@ -45,9 +45,10 @@ export class Part {
     return runningPart.run(this, body);
   }
 
-  #markWritten(): void {
+  /** Records a write of this part, and so of those that it is within. */
+  markWritten(): void {
     if (this.#hasWritten) return;
     this.#hasWritten = true;
-    for (const part of this.#outer) part.#markWritten();
+    for (const part of this.#outer) part.markWritten();
   }
 }

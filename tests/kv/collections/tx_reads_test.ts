@@ -18,28 +18,19 @@ test("an inner transact is part of the outer, which cannot commit half of it", a
   assertEquals(emailsOf(await users.list()), ["a", "b", "c"]);
 });
 
-testBoth("a part that fails before it writes leaves the writes of its siblings", async (users, { clerk }) => {
+testBoth("a part that fails without a write leaves the writes before and after it", async (users, { clerk }) => {
   const parts = {
-    transact: (tx, sibling) => transact(clerk, (tx) => users.get("a", { tx }).then(() => sibling).then(fail), { tx }),
-    insertMany: (tx, sibling) =>
-      users.insertMany({ [Symbol.asyncIterator]: () => ({ next: () => sibling.then(fail) }) }, { tx }),
-  };
-  const siblings = {
-    insert: (tx, id) => users.insert(member(id), { tx }),
-    transact: (tx, id) => transact(clerk, (tx) => users.insert(member(id), { tx }), { tx }),
-    add: (tx, id) => tx.add({ then: [{ kind: "put", key: `{q}/${id}`, value: "" }] }),
+    transact: (tx) => transact(clerk, (tx) => users.get("a", { tx }).then(fail), { tx }),
+    insertMany: (tx) => users.insertMany({ [Symbol.asyncIterator]: () => ({ next: fail }) }, { tx }),
   };
   for (const [kind, part] of Object.entries(parts)) {
-    for (const [other, sibling] of Object.entries(siblings)) {
-      await transact(clerk, async (tx) => {
-        const written = Promise.withResolvers();
-        const failed = errorOf(part(tx, written.promise));
-        written.resolve(sibling(tx, `${kind} ${other}`));
-        assertEquals((await failed).message, "planned");
-      });
-    }
+    await transact(clerk, async (tx) => {
+      await users.insert(member(`before ${kind}`), { tx });
+      assertEquals((await errorOf(part(tx))).message, "planned");
+      await users.insert(member(`after ${kind}`), { tx });
+    });
   }
-  assertEquals([await users.count(), await clerk.count({ prefix: "{q}/insertMany add" })], [4, 1]);
+  assertEquals(await users.count(), 4);
 });
 
 test("every write of a failed inner transact fails the outer", async (users, { clerk, simulation }) => {
@@ -53,6 +44,13 @@ test("every write of a failed inner transact fails the outer", async (users, { c
     "in a further transact with the outer tx": (_, outer) => transact(clerk, insert, { tx: outer }),
     "in a further transact in another context": (tx) => outside(() => transact(clerk, insert, { tx })),
     "in an insertMany in another context": (tx) => outside(() => users.insertMany([member("a")], { tx })),
+    "with the outer tx in another context": (_, outer) => outside(insert, outer),
+    "added to the outer tx in another context": (_, outer) => outside(add, outer),
+    "in a further transact with the outer tx in another context": (_, outer) =>
+      outside(() => transact(clerk, insert, { tx: outer })),
+    "in an insertMany with the outer tx in another context": (_, outer) =>
+      outside(() => users.insertMany([member("a")], { tx: outer })),
+    "with the outer tx after its failure": (_, outer) => void simulation.sleep(50).then(() => insert(outer)),
     "after its failure": (tx) => void simulation.sleep(50).then(() => insert(tx)),
   };
   for (const [kind, write] of Object.entries(writes)) {
