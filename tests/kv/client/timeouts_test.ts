@@ -66,7 +66,9 @@ Deno.test("ShardClerk: a call times out after ten seconds, even while the groups
     const pending = call();
     assertEquals(await outcomeOf(cluster, pending), ["timeout", 10_000]);
     const { message, cause } = await assertRejects(() => pending, ClerkError);
-    assertEquals(message, "Cannot find out which groups own the shards: no answer from the controller within 10000 ms");
+    const reason = `${addresses[0]} refused: this is cluster "fake", not "shard-controller"`;
+    const late = "Cannot find out which groups own the shards: no answer from the controller within 10000 ms";
+    assertEquals(message, `${late}; ${reason}`);
     assert(cause instanceof ClerkError, "the cause is the unanswered call");
   }
 });

@@ -56,10 +56,11 @@ slow.test("shards: the error of a multi-step call reports the call's total timeo
     const settling = messageOf(controller.settled(0, { timeoutMs }));
     await simulation.sleep(1_000);
     for (const name of world.controllerNames) world.kill(name);
-    const text = "Cannot find out which groups own the shards: no answer from the controller within 2000 ms";
-    assertEquals(await settling, text);
-    assertEquals(await messageOf(controller.join(world.groups(1), { timeoutMs })), text);
-    assertEquals(await messageOf(world.clerk().get("key", { timeoutMs })), text);
+    const text = "Cannot find out which groups own the shards: no answer from the controller within 2000 ms; ";
+    assertStringIncludes(await settling, text);
+    const withReason = `${text}Cannot connect to `;
+    assertStringIncludes(await messageOf(controller.join(world.groups(1), { timeoutMs })), withReason);
+    assertStringIncludes(await messageOf(world.clerk().get("key", { timeoutMs })), withReason);
   });
 });
 
