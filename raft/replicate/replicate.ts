@@ -103,10 +103,11 @@ export interface ReplicateOptions<State extends object, Commands>
    *
    * Names that JavaScript objects inherit, such as `constructor` and `__proto__`, are ordinary keys in the state. So
    * `accounts[name] ?? 0` is 0 even for a new user called "constructor". Installed packages, such as `dequal` and
-   * lodash, see the inherited members. If another function that a command or selector calls reads a missing
-   * `constructor`, and nothing shows that it means a key, the call fails with a `StateError`. Use `isDeepStrictEqual`
-   * from `node:util` and `Object.hasOwn`, or give a bundled library `structuredClone(object)`. The other names cause one
-   * warning on the console when they yield `undefined`.
+   * lodash, see the inherited members, unless the name is a string in the argument, or the command then assigns to it.
+   * If another function that a command or selector calls reads a missing `constructor`, and nothing shows that it means
+   * a key, the call fails with a `StateError`. Use `isDeepStrictEqual` from `node:util` and `Object.hasOwn`, or give a
+   * bundled library `structuredClone(object)`. The other names cause one warning on the console when they yield
+   * `undefined`.
    *
    * `JSON.stringify` gives the `[key, value]` pairs of a `ReplicatedMap`. Outside commands and reads, use its `copy()`,
    * because `structuredClone` throws.

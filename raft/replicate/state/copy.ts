@@ -160,7 +160,11 @@ export interface Run {
   readonly kind: "read" | "command" | "oldCommand";
   /** Looks up the members of `Object.prototype` that state objects inherit (`inherited.ts`); null if there are none. */
   readonly names:
-    | { lookUp(name: string, trap: (...values: never[]) => unknown): unknown; onConstructorKey(): void }
+    | {
+      lookUp(name: string, trap: (...values: never[]) => unknown): unknown;
+      onAssigned(name: string): void;
+      onConstructorKey(): void;
+    }
     | null;
   /**
    * Checks the values that are only copied: results, the values of a ReplicatedMap, and the arguments of timers and

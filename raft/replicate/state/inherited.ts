@@ -12,7 +12,8 @@
  * - The source code of the command or selector contains `.constructor`, and the argument does not contain the string
  *   "constructor". If the run then uses the name as a key after all, the run is repeated with `constructor` as an
  *   ordinary key.
- * - An installed package reads the name, and the argument does not contain it (`property_reader.ts`).
+ * - An installed package reads the name, and the argument does not contain it (`property_reader.ts`). If the run
+ *   then assigns to that name in the same object, the package was looking up a key, and the run is repeated likewise.
  * - `isDeepStrictEqual` asks for `constructor`.
  *
  * The guesses miss a comparison of constructors in the program's other functions, or in a bundled library. It would find
@@ -54,6 +55,8 @@ export class InheritedNames {
    * really a key.
    */
   #assigned: string | null = null;
+  /** The names that an earlier run has assigned to after it got their inherited members. */
+  #keys: Set<string> | null = null;
   /** The names that have yielded undefined in this run. */
   #hidden: Set<string> | null = null;
   /** Whether `constructor` has yielded undefined in this run to code that may have wanted the inherited member. */
@@ -87,7 +90,7 @@ export class InheritedNames {
     }
     this.#readers ??= new Readers(this.#invocation.code);
     const reader = this.#readers.of(trap);
-    if (reader === "library" && !this.#isInArgument(name)) return members.get(name);
+    if (reader === "library" && !this.#keys?.has(name) && !this.#isInArgument(name)) return members.get(name);
     if (name === "constructor") return this.#lookUpConstructor(reader);
     this.#hidden ??= new Set();
     this.#hidden.add(name);
@@ -146,7 +149,7 @@ export class InheritedNames {
    * object.
    */
   onAssigned(name: string): void {
-    if (this.#guesses?.get(name) && !this.#corrected?.has(name)) this.#assigned ??= name;
+    if (!this.#corrected?.has(name)) this.#assigned ??= name;
   }
 
   /** Records that the run has assigned to a key called `constructor`. */
@@ -170,6 +173,10 @@ export class InheritedNames {
    */
   correct(error: unknown): boolean {
     if (this.#guesses === null) return false;
+    if (this.#assigned !== null) {
+      this.#keys ??= new Set();
+      this.#keys.add(this.#assigned);
+    }
     const name = this.#assigned ?? this.#suspectOf(error, this.#guesses);
     this.#assigned = null;
     this.#last = null;
@@ -179,7 +186,7 @@ export class InheritedNames {
     this.#hidden = null;
     this.#isInDoubt = false;
     this.#hasConstructorKey = false;
-    this.#guesses.set(name, !this.#guesses.get(name));
+    this.#guesses.set(name, !this.#keys?.has(name) && !this.#guesses.get(name));
     return true;
   }
 

@@ -13,6 +13,9 @@ import { InheritedNames } from "./inherited.ts";
 
 const plainString = (): string => "[object Object]";
 
+/** The objects that have yielded an inherited member. */
+const inheriting = new WeakSet<Properties>();
+
 const handler: Required<Pick<ProxyHandler<Properties>, "get" | "has" | "set">> = {
   get(target, key): unknown {
     if (Object.hasOwn(target, key)) return Reflect.get(target, key);
@@ -20,11 +23,14 @@ const handler: Required<Pick<ProxyHandler<Properties>, "get" | "has" | "set">> =
     if (!InheritedNames.has(key)) return undefined;
     const names = current.run?.names;
     if (!names) return target[key];
-    // A tail call would remove this trap from Bun's stack, in which the lookup finds its reader.
-    return names.lookUp(key, handler.get) ?? undefined;
+    const member = names.lookUp(key, handler.get);
+    if (member !== undefined) inheriting.add(target);
+    return member;
   },
   has: Object.hasOwn,
   set(target, key, value): boolean {
+    const isInheritedName = typeof key === "string" && InheritedNames.has(key);
+    if (isInheritedName && inheriting.has(target)) current.run?.names?.onAssigned(key);
     if (key === "constructor") current.run?.names?.onConstructorKey();
     // Assigning to `__proto__` would replace the prototype.
     if (key !== "__proto__") target[key as string] = value;

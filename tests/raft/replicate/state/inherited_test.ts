@@ -1,6 +1,7 @@
 /** A comparison of constructors is right or fails, while a key called "constructor" keeps working. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { inspect, isDeepStrictEqual } from "node:util";
+import { runInThisContext } from "node:vm";
 import { MemoryPlatform, replicate, ReplicatedMap, StateError } from "../../../../mod.ts";
 
 const user = { name: "Ada" };
@@ -50,9 +51,12 @@ const lookingUp = {
   assigned: (state: State, name: string) => state.scores[name.trim()] = scoreOf(state, name.trim()) + 1,
 };
 
+function nodeOptions() {
+  return { listen: "127.0.0.1:0", dataDir: "data", platform: new MemoryPlatform(), onEvent() {} };
+}
+
 function start() {
-  const node = { listen: "127.0.0.1:0", dataDir: "data", platform: new MemoryPlatform(), onEvent() {} };
-  return replicate({ ...node, state, commands: { ...comparing, ...advised, ...lookingUp } });
+  return replicate({ ...nodeOptions(), state, commands: { ...comparing, ...advised, ...lookingUp } });
 }
 
 Deno.test("inherited: a function that compares constructors fails its call, and the advice works", async () => {
@@ -74,4 +78,32 @@ Deno.test("inherited: a user called 'constructor' has no score until one is stor
   assertEquals(await app.call.helped("constructor"), 0);
   assertEquals(await app.call.assigned(" constructor"), 1);
   assertEquals(await app.call.listed(), [0, 1]);
+});
+
+/** Stands in for Ramda's `propOr` and for `dequal`. The script's name puts their frames into a package. */
+const library = runInThisContext(
+  `({
+    propOr: (fallback, key, object) => object[key] ?? fallback,
+    isSameKind: (one, other) => one.constructor === other.constructor,
+  })`,
+  { filename: "/app/node_modules/library/index.js" },
+);
+
+function countWords(counts: Record<string, number>, text: string): object {
+  for (const word of text.split(" ")) counts[word] = library.propOr(0, word, counts) + 1;
+  return counts;
+}
+
+Deno.test("inherited: a package sees inherited members, unless the run stores the name that it has read", async () => {
+  const commands = {
+    compare: (state: State) => library.isSameKind(state.user, user),
+    inObject: (state: State, text: string) => countWords(state.scores, text),
+    inMap: (state: State, text: string) => state.users.update(1, (value) => void countWords(value as never, text)),
+  };
+  await using app = await replicate({ ...nodeOptions(), state, commands });
+  const text = "the constructor calls valueOf";
+  const counts = { the: 1, constructor: 1, calls: 1, valueOf: 1 };
+  assertEquals(await app.call.compare(), true);
+  assertEquals(Object.entries(await app.call.inObject(text)), Object.entries(counts));
+  assertEquals(Object.entries(await app.call.inMap(text)), Object.entries({ ...user, ...counts }));
 });
