@@ -102,8 +102,8 @@ export interface ReplicateOptions<State extends object, Commands>
    *   call fails with a `StateError`.
    *
    * Names that JavaScript objects inherit, such as `constructor` and `__proto__`, are ordinary keys in the state. So
-   * `accounts[name] ?? 0` is 0 even for a new user called "constructor". Installed packages, such as `dequal` and
-   * lodash, see the inherited members, unless the name is a string in the argument, or the command then assigns to it.
+   * `accounts[name] ?? 0` is 0 even for a new user called "constructor". Installed packages, such as `dequal`, see
+   * the inherited `constructor`, unless that word is a string in the argument, or the command then uses it as a key.
    * If another function that a command or selector calls reads a missing `constructor`, and nothing shows that it means
    * a key, the call fails with a `StateError`. Use `isDeepStrictEqual` from `node:util` and `Object.hasOwn`, or give a
    * bundled library `structuredClone(object)`. The other names cause one warning on the console when they yield

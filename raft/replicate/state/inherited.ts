@@ -12,8 +12,9 @@
  * - The source code of the command or selector contains `.constructor`, and the argument does not contain the string
  *   "constructor". If the run then uses the name as a key after all, the run is repeated with `constructor` as an
  *   ordinary key.
- * - An installed package reads the name, and the argument does not contain it (`property_reader.ts`). If the run
- *   then assigns to that name in the same object, the package was looking up a key, and the run is repeated likewise.
+ * - An installed package reads `constructor`, and the argument does not contain it (`property_reader.ts`). If the run
+ *   then assigns to that name in the same object, or stores or returns the function, the package was looking up a key,
+ *   and the run is repeated likewise.
  * - `isDeepStrictEqual` asks for `constructor`.
  *
  * The guesses miss a comparison of constructors in the program's other functions, or in a bundled library. It would find
@@ -28,7 +29,7 @@
 import { Buffer } from "node:buffer";
 import { warnAbout } from "../../common/arguments.ts";
 import { rejectedFunctions, StateError } from "./copy.ts";
-import { type AnyFunction, type Reader, Readers } from "./property_reader.ts";
+import { type AnyFunction, Readers } from "./property_reader.ts";
 
 const members = new Map<string, unknown>(
   ["constructor", "hasOwnProperty", "isPrototypeOf", "propertyIsEnumerable", "toLocaleString", "toString", "valueOf"]
@@ -63,6 +64,8 @@ export class InheritedNames {
   #isInDoubt = false;
   /** Whether this run has assigned to a key called `constructor`. */
   #hasConstructorKey = false;
+  /** Whether a package has got the inherited `constructor` in this run. */
+  #hasServedLibrary = false;
   #readers: Readers | null = null;
 
   constructor(invocation: Invocation) {
@@ -88,19 +91,26 @@ export class InheritedNames {
       this.#last = name;
       return members.get(name);
     }
-    this.#readers ??= new Readers(this.#invocation.code);
-    const reader = this.#readers.of(trap);
-    if (reader === "library" && !this.#keys?.has(name) && !this.#isInArgument(name)) return members.get(name);
-    if (name === "constructor") return this.#lookUpConstructor(reader);
+    if (name === "constructor") return this.#lookUpConstructor(trap);
+    // A package that compares goes on to look for a custom `valueOf` or `toString`, and rightly finds none.
+    if (this.#hasServedLibrary && (name === "valueOf" || name === "toString")) return undefined;
     this.#hidden ??= new Set();
     this.#hidden.add(name);
     return undefined;
   }
 
-  #lookUpConstructor(reader: Reader): unknown {
+  #lookUpConstructor(trap: AnyFunction): unknown {
+    this.#readers ??= new Readers(this.#invocation.code);
+    const reader = this.#readers.of(trap);
     if (reader === "itself") return undefined;
+    const isKey = this.#keys?.has("constructor") ?? false;
+    const isInArgument = this.#isInArgument("constructor");
+    if (reader === "library" && !isKey && !isInArgument) {
+      this.#hasServedLibrary = true;
+      return Object;
+    }
     if (isComparing()) return Object;
-    if (reader === "library" || !this.#isInArgument("constructor")) this.#isInDoubt = true;
+    if (!isKey && (reader === "library" || !isInArgument)) this.#isInDoubt = true;
     return undefined;
   }
 
@@ -173,6 +183,10 @@ export class InheritedNames {
    */
   correct(error: unknown): boolean {
     if (this.#guesses === null) return false;
+    if (this.#hasServedLibrary && error instanceof StateError && rejectedFunctions.has(error)) {
+      this.onAssigned("constructor");
+    }
+    this.#hasServedLibrary = false;
     if (this.#assigned !== null) {
       this.#keys ??= new Set();
       this.#keys.add(this.#assigned);

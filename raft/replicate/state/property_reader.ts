@@ -8,7 +8,7 @@
 export type AnyFunction = (...values: never[]) => unknown;
 
 /** A command or selector itself, with its inline callbacks; a package or the runtime; or any other function. */
-export type Reader = "itself" | "library" | "unknown";
+type Reader = "itself" | "library" | "unknown";
 
 /** A frame in an npm package, a remote module or the runtime. */
 const libraryFrame = /[\\/](?:node_modules|npm)[\\/]|[ (](?:https?|node|ext):/;

@@ -94,9 +94,11 @@ function countWords(counts: Record<string, number>, text: string): object {
   return counts;
 }
 
-Deno.test("inherited: a package sees inherited members, unless the run stores the name that it has read", async () => {
+Deno.test("inherited: a package sees the inherited constructor, unless the run uses the name as a key", async () => {
   const commands = {
     compare: (state: State) => library.isSameKind(state.user, user),
+    scores: (state: State, text: string) => text.split(" ").map((word) => library.propOr(0, word, state.scores)),
+    total: (state: State, text: string) => 1 + library.propOr(0, text.trim(), state.scores),
     inObject: (state: State, text: string) => countWords(state.scores, text),
     inMap: (state: State, text: string) => state.users.update(1, (value) => void countWords(value as never, text)),
   };
@@ -104,6 +106,8 @@ Deno.test("inherited: a package sees inherited members, unless the run stores th
   const text = "the constructor calls valueOf";
   const counts = { the: 1, constructor: 1, calls: 1, valueOf: 1 };
   assertEquals(await app.call.compare(), true);
+  assertEquals(await app.call.scores(text), [0, 0, 0, 0]);
+  assertEquals(await app.call.total(" valueOf"), 1);
   assertEquals(Object.entries(await app.call.inObject(text)), Object.entries(counts));
   assertEquals(Object.entries(await app.call.inMap(text)), Object.entries({ ...user, ...counts }));
 });
