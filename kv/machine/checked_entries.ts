@@ -6,7 +6,7 @@
  */
 import type { BorrowedEntry } from "../state/entry.ts";
 import type { MeasuredKey } from "../state/key_charges.ts";
-import { StoreHash } from "../state/store_hash.ts";
+import type { StoreHash } from "../state/store_hash.ts";
 import { continueHash, emptyHash } from "../values.ts";
 import { ShapeError } from "../../raft/common/encoding/fields.ts";
 
@@ -19,8 +19,9 @@ export class CheckedEntries {
   #frame = 0;
   #position = 0;
 
-  constructor(isCompact: boolean) {
-    this.#hash = new StoreHash(isCompact);
+  /** `hash` is that of an empty store of the snapshot's format. */
+  constructor(hash: StoreHash) {
+    this.#hash = hash;
   }
 
   /** Adds the entries of a frame. `expiryTimes` is null if none has a TTL. */

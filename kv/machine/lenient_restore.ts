@@ -21,7 +21,6 @@ import {
   type StoreEntry,
 } from "../state/entry.ts";
 import type { Store } from "../state/store.ts";
-import { StoreHash } from "../state/store_hash.ts";
 import { continueHash, emptyHash } from "../values.ts";
 
 /** What a lenient restore cannot vouch for. */
@@ -51,8 +50,8 @@ export class LenientRestore {
   /** Marks the wrong values of a store that should have the hash `expected`. */
   wrongStore(store: Store, expected: string): void {
     this.#wrongStores.push(store);
-    const found = StoreHash.parse(store.hash(), store.isCompact);
-    const wanted = StoreHash.parse(expected, store.isCompact);
+    const found = store.accounting.hash;
+    const wanted = found.withSums(expected);
     let wrong = entriesWhere(store, (key, entry) => found.differsOnlyIn(continueHash(emptyHash, key), entry, wanted));
     if (wrong.length !== 1) {
       this.#mayBeMore = true;

@@ -11,11 +11,9 @@ import type { ReadableKeys } from "../state/live_keys.ts";
 import { LockTable, type LockTableOptions } from "../state/locks.ts";
 import type { ClusterSettings } from "../state/memory.ts";
 import { Store, type StoreOptions } from "../state/store.ts";
-import { chargedBytes } from "../state/table_charges.ts";
 import { WatchHistory } from "../state/watches.ts";
 import { keysAt } from "../operations/lifetime.ts";
 import type { ReadableState } from "../operations/query.ts";
-import { ttlsCountDowntimeSince } from "../version.ts";
 import { findAtOnce } from "./scans.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 
@@ -33,7 +31,7 @@ export class StoredState {
   clusterTimeMs = 0;
   /** How far the times of a shard are ahead of its group's, and so of its clock; see `HostedShard`. Otherwise 0. */
   offsetMs = 0;
-  /** Whether the state is a frozen shard that only a group at cluster version 11 or later may take. */
+  /** Whether the state is a frozen shard that keeps its own time. */
   isMarked = false;
 
   constructor(options: TableOptions) {
@@ -44,14 +42,14 @@ export class StoredState {
 
   /** The charge of all tables that share the quota with the keys. */
   get otherTablesBytes(): number {
-    const { store: { isCompact }, leases, expiries, table } = this;
-    const lifetimeBytes = chargedBytes(leases.charge, isCompact) + chargedBytes(expiries.charge, isCompact);
-    return lifetimeBytes + chargedBytes(table.charge, isCompact) + this.idempotencyBytes;
+    const { store: { accounting }, leases, expiries, table } = this;
+    const lifetimeBytes = accounting.memoryOf(leases.charge) + accounting.memoryOf(expiries.charge);
+    return lifetimeBytes + accounting.memoryOf(table.charge) + this.idempotencyBytes;
   }
 
   /** The charge of the idempotency records. */
   get idempotencyBytes(): number {
-    return chargedBytes(this.idempotency.charge, this.store.isCompact);
+    return this.store.accounting.memoryOf(this.idempotency.charge);
   }
 }
 
@@ -81,11 +79,6 @@ export class State extends StoredState implements ReadableState {
     this.clock = options.clock;
   }
 
-  /** The cluster version under which commands run. */
-  get clusterVersion(): number {
-    return this.cluster.clusterVersion();
-  }
-
   noteApplied(): void {
     if (this.locks.size + this.leases.size + this.expiries.size > 0) this.#appliedAtMs = this.clock?.monotonicMs() ?? 0;
   }
@@ -101,14 +94,13 @@ export class State extends StoredState implements ReadableState {
   }
 
   get ttlNowMs(): number {
-    if (this.clusterVersion < ttlsCountDowntimeSince) return this.nowMs;
     if (this.clock === undefined) return this.clusterTimeMs;
     return Math.max(this.clusterTimeMs, this.clock.wallMs() + this.offsetMs);
   }
 
   /** The latest that {@link ttlNowMs} may turn out to be; see `Clock.maxWallMs`. */
   get maxTtlNowMs(): number {
-    if (this.clock?.maxWallMs === undefined || this.clusterVersion < ttlsCountDowntimeSince) return this.ttlNowMs;
+    if (this.clock?.maxWallMs === undefined) return this.ttlNowMs;
     return Math.max(this.clusterTimeMs, this.clock.maxWallMs() + this.offsetMs);
   }
 }

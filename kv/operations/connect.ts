@@ -65,7 +65,6 @@ export interface ConnectWrite extends Omit<AtomicWrite, "enqueues"> {
 export const connectWrite: OperationDefinition<ConnectWrite> = {
   kind: "connectWrite",
   code: 18,
-  since: 0,
   scope: "store",
   verb: "write to the Deno.openKv table",
   cost: (_, { state: { table, ttlNowMs } }) => Math.min(table.expiryBatch, table.countExpired(ttlNowMs)),

@@ -12,7 +12,6 @@ import { writeReserved } from "../state/indexing/entries.ts";
 import type { Collections } from "../state/collections/mod.ts";
 import { refused } from "../state/collections/refusals.ts";
 import { endOfPrefix } from "../values.ts";
-import { keepQueuesSince } from "../version.ts";
 import { deleteWithEntries, hasExpiredKeys, hasRunOut, lifetimeOf, permanent, setLifetime } from "./lifetime.ts";
 import { type KvState, type OperationDefinition, prefix } from "./operation.ts";
 import type { IntegerLimits } from "../../raft/common/encoding/fields.ts";
@@ -34,7 +33,6 @@ export interface DeletePrefix {
 export const deletePrefix: OperationDefinition<DeletePrefix> = {
   kind: "deletePrefix",
   code: 7,
-  since: 0,
   scope: "prefix",
   verb: "delete the keys with prefix",
   names: "prefix",
@@ -50,7 +48,7 @@ export const deletePrefix: OperationDefinition<DeletePrefix> = {
     const { store, expiries } = state;
     const { collections } = store;
     if (cutsIndexes(collections, it.prefix)) return refused("reserved");
-    const kept = state.cluster.clusterVersion() >= keepQueuesSince ? queueFoldersBelow(state, it.prefix) : [];
+    const kept = state.cluster.rules().keepsQueues ? queueFoldersBelow(state, it.prefix) : [];
     const hasExpired = hasExpiredKeys(state, clusterTimeMs);
     const isExpired = (key: string): boolean => hasRunOut(state, lifetimeOf(state, key), clusterTimeMs);
     let deleted = 0;

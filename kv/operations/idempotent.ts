@@ -4,10 +4,9 @@
  * @module
  */
 import { idempotencyReserveBytes, maxDeletedKeys, maxRetentionMs } from "../limits.ts";
-import { chargedBytes, idempotencyCharge } from "../state/table_charges.ts";
+import { idempotencyCharge } from "../state/table_charges.ts";
 import type { Outcome } from "../state/store.ts";
 import { outcomeShape } from "../state/outcome_encoding.ts";
-import { idempotencyKeysSince, recordLimitsSince } from "../version.ts";
 import { cheapAndUnordered, type KvState, type OperationDefinition } from "./operation.ts";
 import type { IntegerLimits, TextLimits } from "../../raft/common/encoding/fields.ts";
 import { type ListLimits, OneOf } from "../../raft/common/encoding/shape.ts";
@@ -61,7 +60,6 @@ export function idempotentOf<Inner extends { readonly kind: string }>(
   return {
     kind: "idempotent",
     code: 33,
-    since: idempotencyKeysSince,
     scope: "store",
     verb: "register the idempotency key",
     cost: ({ operations: [inner] }, costs) => inner ? byKind.get(inner.kind)?.cost(inner, costs) ?? 0 : 0,
@@ -90,7 +88,7 @@ function executeOnce<Inner extends { readonly kind: string }>(
 ): Outcome {
   const { store, idempotency, cluster } = state;
   const [operation] = it.operations;
-  const hasLimits = cluster.clusterVersion() >= recordLimitsSince;
+  const hasLimits = cluster.rules().limitsRecords;
   const isRenewal = operation?.kind === "renewLock" || operation?.kind === "keepLeaseAlive";
   // A stored answer would confirm a renewal that did not happen.
   if (hasLimits && operation !== undefined && isRenewal) return execute(operation);
@@ -103,7 +101,7 @@ function executeOnce<Inner extends { readonly kind: string }>(
   if (known.kind === "repeated") return operation === undefined ? 0 : { kind: "replayed", record: known.record };
 
   const { quotaBytes } = store;
-  const recordBytes = chargedBytes(idempotencyCharge(key, usualRecordBytes), store.isCompact);
+  const recordBytes = store.accounting.memoryOf(idempotencyCharge(key, usualRecordBytes));
   if (store.bytes + recordBytes > quotaBytes + (it.usesReserve ? idempotencyReserveBytes : 0)) {
     store.onFull?.();
     return storeFull;
@@ -129,7 +127,7 @@ function leavesSpace(state: KvState, usesReserve: boolean): boolean {
   const maxBytes = maxRecordBytes(state, usesReserve);
   // The records need not be counted if they may fill the whole quota.
   if (maxBytes >= cluster.quotaBytes()) return true;
-  const recordBytes = cluster.group?.recordBytes() ?? chargedBytes(idempotency.charge, store.isCompact);
+  const recordBytes = cluster.group?.recordBytes() ?? store.accounting.memoryOf(idempotency.charge);
   return recordBytes <= maxBytes;
 }
 
@@ -161,7 +159,6 @@ const limit: IntegerLimits = { name: "limit", min: 1, max: maxDeletedKeys };
 export const expireIdempotencyKeys: OperationDefinition<ExpireIdempotencyKeys> = {
   kind: "expireIdempotencyKeys",
   code: 34,
-  since: idempotencyKeysSince,
   scope: "store",
   leaderOnly: true,
   verb: "expire idempotency keys",

@@ -25,16 +25,8 @@
  *
  * @module
  */
-import { sinceOfQuota } from "../operations/settings.ts";
 import type { Operation } from "../operations/mod.ts";
 import { kvProtocol } from "../protocol.ts";
-import {
-  countMemorySince,
-  gradualMovesSince,
-  hashTagsSince,
-  keepVersionsSince,
-  scopedShardsSince,
-} from "../version.ts";
 import { type GroupId, maxShardCount, type ShardConfiguration, type ShardCopy } from "./config.ts";
 import { configurationLayout, groupLayout } from "./config_codec.ts";
 import { CborReader } from "../../raft/common/encoding/cbor_reader.ts";
@@ -129,9 +121,9 @@ export type GroupCommand =
   | { readonly kind: "replace"; readonly source: CopySource | null } & CopyName
   /** Allows the group to serve. The leader of this term has checked that the group has the newest configuration. */
   | { readonly kind: "open"; readonly term: number; readonly quotaBytes: number }
-  /** From now on, all shards of the group keep key versions monotonic; see `Store.keepVersions`. */
+  /** From now on, all shards of the group keep key versions monotonic; see `kv/legacy/key_versions.ts`. */
   | { readonly kind: "versions"; readonly above: number }
-  /** From now on, the group's quota counts memory usage instead of encoded size; see `kv/state/memory.ts`. */
+  /** From now on, the group's quota counts memory usage instead of encoded size; see `kv/legacy/accounting.ts`. */
   | { readonly kind: "countMemory" }
   /**
    * The group stops serving until the next "open". There are two causes: the controller belongs to another store, or
@@ -250,25 +242,5 @@ export const groupCommandCodec: CommandCodec<GroupCommand> = {
     return { kind: "shard", shard, command: shardProtocol.decode(bytes.subarray(begin)) };
   },
 
-  sinceOf(command) {
-    switch (command.kind) {
-      case "shard":
-        return shardProtocol.sinceOf(command.command);
-      case "configure":
-        if (command.isGradual) return gradualMovesSince;
-        if (command.configuration.hashTags) return hashTagsSince;
-        return command.isScoped ? scopedShardsSince : 0;
-      case "open":
-        return sinceOfQuota(command.quotaBytes);
-      case "freeze":
-        return gradualMovesSince;
-      case "countMemory":
-        return countMemorySince;
-      case "versions":
-      case "close":
-        return keepVersionsSince;
-      default:
-        return 0;
-    }
-  },
+  sinceOf: (command) => command.kind === "shard" ? shardProtocol.sinceOf(command.command) : 0,
 };

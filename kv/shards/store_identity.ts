@@ -31,8 +31,7 @@
  * @module
  */
 import type { Clock, Random } from "../../raft/common/ports/clock.ts";
-import { lossesFollowClockSince } from "../../raft/core/version.ts";
-import { firstSequence, sequenceAfterLoss, shardScale } from "../../raft/rsm/service/sequence.ts";
+import { sequenceAfterLoss, shardScale } from "../../raft/rsm/service/sequence.ts";
 import { replacedMessage } from "../../raft/wire/cluster_check.ts";
 
 /**
@@ -87,20 +86,6 @@ export function supersedes(store: string, other: string): boolean {
   if (continues(other, store) || !namesIn(store).some((name) => otherNames.includes(name))) return false;
   const laterMs = (startTimeOf(store) ?? 0) - (startTimeOf(other) ?? 0);
   return laterMs === 0 ? store > other : laterMs > 0;
-}
-
-// Sequence numbers. The formulas below determine replicated state, so they must never change.
-
-/** 2020-01-01T00:00:00Z. */
-const legacyEpochMs = 1_577_836_800_000;
-/** About 70 years. */
-const legacyPeriodMs = 2 ** 41;
-
-/** Returns the sequence number at which a new shard starts. */
-export function firstShardSequence(shardCount: number, clusterTimeMs: number, clusterVersion: number): number {
-  if (clusterVersion >= lossesFollowClockSince) return firstSequence(clusterTimeMs, shardScale);
-  const numbersPerMs = Math.max(1, Math.min(16, Math.floor(4096 / shardCount)));
-  return numbersPerMs * (Math.floor(Math.max(0, clusterTimeMs - legacyEpochMs)) % legacyPeriodMs);
 }
 
 /**

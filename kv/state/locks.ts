@@ -26,7 +26,6 @@
  * @module
  */
 import { maxLocks, maxLockWaiters, maxWaitersPerLock } from "../limits.ts";
-import { pollingTurnsSince } from "../version.ts";
 import { Deadlines, sortable } from "./deadlines.ts";
 import { type ClusterSettings, fitsAllowance, lockMemory, waiterMemory } from "./memory.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
@@ -329,7 +328,7 @@ export class LockTable {
 
   /** A shard may bring a turn into a group of an earlier version. There it is an ordinary waiter. */
   #isTurn({ leaseMs }: LockWaiter): boolean {
-    return leaseMs === turnMark && (this.#cluster?.clusterVersion() ?? 0) >= pollingTurnsSince;
+    return leaseMs === turnMark && (this.#cluster?.rules().hasPollingTurns ?? true);
   }
 
   /** Keeps the lock's turn in the queue for at least `forMs`, or appends one with this ticket if there is space. */

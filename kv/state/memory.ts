@@ -28,19 +28,21 @@
  * @module
  */
 import { fullBudgetsQuotaBytes } from "../limits.ts";
-import { coordinationQuotaSince } from "../version.ts";
+import type { Rules } from "./rules.ts";
 import { legacyTextCharge } from "./table_charges.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
 
 /** The replicated settings of the cluster that a store or a shard is part of. */
 export interface ClusterSettings {
-  /** The cluster version under which commands run. */
-  clusterVersion(): number;
+  /** The rules under which commands run. */
+  rules(): Rules;
   /** The quota in bytes. For a shard, it is the group's quota. */
   quotaBytes(): number;
   /** For a shard: how many shards its group serves, and whether they use at most `bytes` of an allowance. */
   readonly group?: {
     shardCount(): number;
+    /** See `GroupState.countsMemory`. */
+    countsMemory(): boolean;
     usesAtMost(kind: Allowance, bytes: number): boolean;
     /** The memory of their idempotency records. */
     recordBytes(): number;
@@ -78,7 +80,7 @@ export function fitsAllowance(
   addedBytes: number,
   settings: ClusterSettings | undefined,
 ): boolean {
-  if (settings === undefined || settings.clusterVersion() < coordinationQuotaSince) return true;
+  if (settings === undefined || !settings.rules().limitsCoordination) return true;
   const { group } = settings;
   const limit = allowanceShares[kind] * Math.min(settings.quotaBytes(), fullBudgetsQuotaBytes);
   if (usedBytes + addedBytes <= Math.max(minAllowanceBytes, limit / (group?.shardCount() ?? 1))) return true;

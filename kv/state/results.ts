@@ -13,7 +13,6 @@ import {
   maxTransactionOperations,
   maxValueBytes,
 } from "../limits.ts";
-import { idempotencyKeysSince, txnSince } from "../version.ts";
 import { type IntegerLimits, maxCounter, type TextLimits } from "../../raft/common/encoding/fields.ts";
 import { type Definition, type ListLimits, OneOf, record } from "../../raft/common/encoding/shape.ts";
 
@@ -140,7 +139,6 @@ const stepResult = new OneOf<StepResult>(
 export const callOutcomes: readonly Definition<CallOutcome>[] = listOf<CallOutcome>({
   results: {
     code: 10,
-    since: txnSince,
     fields: (io, it) => ({
       kind: "results",
       succeeded: io.boolean(it.succeeded, "succeeded"),
@@ -149,15 +147,13 @@ export const callOutcomes: readonly Definition<CallOutcome>[] = listOf<CallOutco
   },
   resultTooLarge: {
     code: 11,
-    since: txnSince,
     fields: (io, it) => ({ kind: "resultTooLarge", position: io.integer(it.position, position) }),
   },
   replayed: {
     code: 12,
-    since: idempotencyKeysSince,
     fields: (io, it) => ({ kind: "replayed", record: io.binary(it.record, storedRecord) }),
   },
-  idempotencyKeyReused: { code: 13, since: idempotencyKeysSince, fields: () => ({ kind: "idempotencyKeyReused" }) },
+  idempotencyKeyReused: { code: 13, fields: () => ({ kind: "idempotencyKeyReused" }) },
 });
 
 /**

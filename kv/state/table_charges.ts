@@ -16,11 +16,6 @@ export interface Charge {
   readonly compact: number;
 }
 
-/** Selects the form that a store counts. */
-export function chargedBytes({ legacy, compact }: Charge, isCompact: boolean): number {
-  return isCompact ? compact : legacy;
-}
-
 /** The sum of a table's charges. */
 export class ChargeTotal implements Charge {
   legacy = 0;

@@ -12,7 +12,7 @@ import { CborWriter } from "../common/encoding/cbor_writer.ts";
 import type { Random } from "../common/ports/clock.ts";
 import { defineThresholds } from "../common/hooks/thresholds.ts";
 import type { RunContext, Running, RunTask } from "../rsm/service/served_machine.ts";
-import type { UnrecordedDeletions } from "./legacy_deletions.ts";
+import type { UnrecordedDeletions } from "./legacy/deletions.ts";
 import type { Rollout } from "./deploy/rollout.ts";
 import { writeCheck, writeInitial } from "./state/changes.ts";
 import { decodeOrdinary } from "./state/codec.ts";

@@ -2,7 +2,7 @@
  * Keeps a server from opening the directory of another kind of state machine. One command of another kind in the log
  * would stop the owner at every start.
  *
- * The `meta` file records the kind. Where that record is missing or in doubt, `legacy_machine_kind.ts` reads the data.
+ * The `meta` file records the kind. Where that record is missing or in doubt, `legacy/machine_kind.ts` reads the data.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { nameOf } from "../core/types.ts";
 import { type FileSystem, StorageError } from "../common/ports/file_system.ts";
 import { type ReadDirectory, readDirectory } from "../storage/directory.ts";
 import type { Meta } from "../storage/meta.ts";
-import { kindsOf } from "./legacy_machine_kind.ts";
+import { kindsOf } from "../legacy/machine_kind.ts";
 
 /**
  * A kind of state machine. The shard controller is a store with a reserved cluster name. "log" is a `RaftServer`, whose

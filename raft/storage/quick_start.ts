@@ -12,7 +12,7 @@
  * @module
  */
 import type { Term } from "../core/types.ts";
-import { speculativeEntriesSince } from "../core/version.ts";
+import { rulesOf } from "../legacy/versions.ts";
 import { defineThresholds } from "../common/hooks/thresholds.ts";
 import type { SnapshotFile } from "./snapshot_file.ts";
 
@@ -49,7 +49,7 @@ export function mayResume({ resumesFromSpare }: QuickStart, newest: Saved | null
 
 /** Whether a node can resume from this spare. At early versions, a machine must know which commands it has run. */
 export function isResumable({ version }: QuickStart, { bytes, snapshot: { configuration } }: Saved): boolean {
-  return bytes <= smallStateBytes && configuration.version >= speculativeEntriesSince &&
+  return bytes <= smallStateBytes && rulesOf(configuration.version).logsChanges &&
     configuration.version <= version;
 }
 

@@ -1,7 +1,7 @@
 /** After a restore or a recovery, no write repeats a key version of the lost writes. */
 import { assertEquals, assertGreater, assertLess } from "@std/assert";
 import { KvMachine } from "../../kv/machine/machine.ts";
-import { versionFloorSince } from "../../kv/version.ts";
+import { firstVersions } from "../../kv/legacy/versions.ts";
 import { Clerk, type ShardClerk, step } from "../../mod.ts";
 import { maxCounter } from "../../raft/common/encoding/fields.ts";
 import { restoreBackup } from "../../raft/rsm/admin/backup.ts";
@@ -144,6 +144,6 @@ Deno.test("lost key versions: a new cluster's snapshot is not taken for a backup
   const restoring = sessions.restoring();
   for (const slice of saved.slices()) restoring.push(slice);
   restoring.end();
-  sessions.usesVersion(versionFloorSince);
+  sessions.usesVersion(firstVersions.skipsLostVersions);
   assertEquals(restored.state.store.versionFloor, 0);
 });

@@ -8,7 +8,7 @@ import { KvMachine } from "../../kv/machine/machine.ts";
 import { ShardGroupMachine } from "../../kv/shards/machine/machine.ts";
 import { owned } from "../../kv/state/entry.ts";
 import { rebuildStore } from "../../kv/stopped_store.ts";
-import { compactSince } from "../../kv/version.ts";
+import { firstVersions } from "../../kv/legacy/versions.ts";
 import * as balsa from "../../mod.ts";
 import { Clerk, KvServer, type KvServerOptions, ShardClerk, ShardServer } from "../../mod.ts";
 import { Sessions } from "../../raft/rsm/service/server/sessions.ts";
@@ -53,7 +53,10 @@ async function checkRestart(data: StoredData, nodes: readonly (KvServerOptions &
     const clerk = stack.use(new Clerk(nodes.map(({ listen }) => listen), data.client));
     const before = await Array.fromAsync(clerk.snapshot());
     assertGreater(before.length, 2_000);
-    await until("the switch", () => servers.every((server) => server.status().clusterVersion >= compactSince));
+    await until(
+      "the switch",
+      () => servers.every((server) => server.status().clusterVersion >= firstVersions.isCompact),
+    );
     await step(servers, clerk);
     assertEquals(await Array.fromAsync(clerk.snapshot()), before);
     await until("equal replicas", () => new Set(servers.map((server) => server.status().hash)).size === 1);
@@ -80,7 +83,7 @@ for (const { name: release } of releases) {
       assertEquals([doubts, wrongSnapshots], [null, []]);
       const contents = storesOf(machine).map(contentsOf);
       const charges = storesOf(machine).map(({ state }) => state.store.memoryBytes);
-      machine.usesVersion?.(compactSince, newest.clusterTimeMs);
+      machine.usesVersion?.(firstVersions.isCompact, newest.clusterTimeMs);
       const snapshot = await snapshotOf(machine);
       const copy: Machine = machine instanceof ShardGroupMachine ? machine.emptyCopy() : new Sessions(new KvMachine());
       await copy.restore(ReadableStream.from(snapshot));

@@ -3,7 +3,7 @@ import { assert } from "@std/assert";
 import { Buffer } from "node:buffer";
 import { KvMachine } from "../../kv/machine/machine.ts";
 import type { Operation } from "../../kv/operations/mod.ts";
-import { compactSince } from "../../kv/version.ts";
+import { firstVersions } from "../../kv/legacy/versions.ts";
 import { overrideThresholds } from "../../raft/common/hooks/thresholds.ts";
 import { SeededRandom } from "../../raft/testing/seeded_random.ts";
 import { setThresholds } from "../support/thresholds.ts";
@@ -18,7 +18,7 @@ Deno.test("legacy ledger: refusals, digests, sizes and snapshots equal those of 
     const random = new SeededRandom(seed);
     const machines = [KvMachine, release.KvMachine].map((Machine) => new Machine({ maxBytes: 20_000 }));
     for (const machine of machines) {
-      machine.usesVersion(compactSince - 1);
+      machine.usesVersion(firstVersions.isCompact - 1);
       if (countsMemory) machine.bootstrapped(0);
       machine.apply({ kind: "put", key: "text", value: "no number" }, { sequence: 1, clusterTimeMs: 1 });
     }
@@ -56,7 +56,7 @@ Deno.test("legacy ledger: collections, TTLs, leases and idempotency keys equal t
     const random = new SeededRandom(seed);
     const machines = [KvMachine, release.KvMachine].map((Machine) => new Machine({ maxBytes: 40_000 }));
     for (const machine of machines) {
-      machine.usesVersion(compactSince - 1);
+      machine.usesVersion(firstVersions.isCompact - 1);
       machine.bootstrapped(0);
     }
     const leases = [1];

@@ -1,7 +1,7 @@
 /** The collections and clients of 0.15.0, which wrote the indexes itself, through the switch to cluster version 11. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { parseCatalog } from "../../kv/state/collections/catalog.ts";
-import { collectionsSince } from "../../kv/version.ts";
+import { firstVersions } from "../../kv/legacy/versions.ts";
 import type { Clerk } from "../../mod.ts";
 import { currentVersion } from "../../raft/core/version.ts";
 import type { Simulation } from "../../raft/testing/mod.ts";
@@ -97,7 +97,7 @@ test("the switch waits for all members and for the delay, and a node can go back
   await users.update("ada", setting({ age: 9 }));
   await scene.restart("n1", release);
   await simulation.sleep(2 * upgradeAfterMs);
-  assertEquals([scene.versions, await scene.indexesOf("users")], [[collectionsSince - 1], stored]);
+  assertEquals([scene.versions, await scene.indexesOf("users")], [[firstVersions.hasCollections - 1], stored]);
 
   await scene.restart("n1");
   await scene.untilSettled("users");

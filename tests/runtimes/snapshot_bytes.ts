@@ -6,7 +6,7 @@
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { compactSince } from "../../kv/version.ts";
+import { firstVersions } from "../../kv/legacy/versions.ts";
 import { overrideThresholds } from "../../raft/common/hooks/thresholds.ts";
 import { variedStore } from "../kv/machine/varied_store.ts";
 import { snapshotOf } from "../kv/snapshots.ts";
@@ -19,9 +19,9 @@ function describe({ machine, store }: Driver): string {
 
 for (const smallStoreKeys of [undefined, 0]) {
   using _layout = overrideThresholds((name) => name === "kvEntry.smallStoreKeys" ? smallStoreKeys : undefined);
-  const switched = variedStore(compactSince - 1).restarted();
-  switched.switchTo(compactSince);
-  for (const driver of [variedStore(compactSince - 1), variedStore(compactSince), switched]) {
+  const switched = variedStore(firstVersions.isCompact - 1).restarted();
+  switched.switchTo(firstVersions.isCompact);
+  for (const driver of [variedStore(firstVersions.isCompact - 1), variedStore(firstVersions.isCompact), switched]) {
     assert.equal(describe(driver.restarted()), describe(driver));
     console.log(describe(driver));
   }

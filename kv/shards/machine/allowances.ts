@@ -6,7 +6,9 @@
 import { type Allowance, leaseMemory } from "../../state/memory.ts";
 import type { GroupState } from "./state.ts";
 import { HostedShard } from "./hosted_shard.ts";
-import { type SessionLimits, sessionLimitsFor } from "../../../raft/rsm/service/session_table.ts";
+import { sessionLimitsUnder } from "../../../raft/legacy/sessions.ts";
+import { rulesOf } from "../../../raft/legacy/versions.ts";
+import type { SessionLimits } from "../../../raft/rsm/service/session_table.ts";
 
 /**
  * Returns how much memory the sessions of a served shard may use, in bytes: what the other shards leave of the group's
@@ -17,7 +19,7 @@ export function sessionAllowanceOf(
   state: GroupState,
   clusterVersion: number,
 ): SessionLimits | null {
-  const limits = sessionLimitsFor(state.quotaBytes, clusterVersion);
+  const limits = sessionLimitsUnder(rulesOf(clusterVersion), state.quotaBytes);
   return limits &&
     { softBytes: shareOf(limits.softBytes, hosted, state), hardBytes: shareOf(limits.hardBytes, hosted, state) };
 }

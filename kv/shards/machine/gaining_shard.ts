@@ -18,7 +18,7 @@ export type OwnerChange =
   | { readonly kind: "reassigned"; readonly frozenAt: number; readonly to: GroupId; readonly isGradual?: boolean };
 
 /** The result of adding a chunk of a copy. */
-type ChunkOutcome =
+export type ChunkOutcome =
   /** The chunk was added, and more chunks must follow. */
   | { readonly kind: "more" }
   /** The copy is complete. */
@@ -34,8 +34,6 @@ export class GainingShard {
   source: CopySource;
   /** Changes of ownership by later configurations; applied when the shard is complete. */
   readonly later: OwnerChange[];
-  /** The cluster version that the copy needs, as far as this replica has read it. Not part of the replicated state. */
-  neededVersion = 0;
   readonly #options: KvMachineOptions;
   #hosted: HostedShard;
   #restoring: Restoring;
@@ -68,17 +66,15 @@ export class GainingShard {
 
   /**
    * Adds the next chunk. Keeps its bytes without copying them. A copy that needs a later version than the
-   * group's `clusterVersion`, for example for keys with a TTL, is rejected as damaged. Members that run an older
-   * release would reject the same chunk, and all replicas must agree.
+   * group's `clusterVersion` is rejected as damaged; see `kv/legacy/copies.ts`.
    */
-  take({ offset, bytes, isLast }: CopyChunk, clusterVersion: number): ChunkOutcome {
+  take({ offset, bytes, isLast }: CopyChunk, clusterVersion: number = Infinity): ChunkOutcome {
     // Two successive leaders may install the same chunk. If the chunk were added twice, the snapshot's checks would
     // detect the duplicate after the last chunk, but the whole shard would then have to be fetched again.
     if (offset !== this.#bytes) return { kind: "misplaced" };
     try {
       this.load(bytes);
-      this.neededVersion = this.#hosted.restoredSince;
-      if (this.neededVersion > clusterVersion) return this.#startOver();
+      if (this.#hosted.restoredSince > clusterVersion) return this.#startOver();
       if (!isLast) return { kind: "more" };
       this.#restoring.end();
       return { kind: "complete", hosted: this.#hosted };

@@ -21,7 +21,7 @@
  * @module
  */
 import type { Outcome } from "../../state/store.ts";
-import { sinceOfOutcome } from "../../state/outcome_encoding.ts";
+import { versionOfResult } from "../../legacy/copies.ts";
 import type { KvAnswer } from "../../operations/answers.ts";
 import type { Operation } from "../../operations/mod.ts";
 import type { KvQuery } from "../../operations/queries.ts";
@@ -31,12 +31,6 @@ import type { SessionCommand, SessionResult } from "../../../raft/rsm/service/pr
 import { Sessions } from "../../../raft/rsm/service/server/sessions.ts";
 import type { SessionLimits } from "../../../raft/rsm/service/session_table.ts";
 import { sequenceAfterLoss, shardScale } from "../../../raft/rsm/service/sequence.ts";
-
-/** How a group measures its shards against its quota. */
-interface Accounting {
-  /** Whether the quota counts memory usage instead of encoded size. */
-  readonly countsMemory: boolean;
-}
 
 /** A shard whose data this group holds. Its sessions move with it, so retries are deduplicated after a move. */
 export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer> {
@@ -61,7 +55,7 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
   }
 
   protected override restoredResult(result: Outcome): void {
-    this.#resultsSince = Math.max(this.#resultsSince, sinceOfOutcome(result));
+    this.#resultsSince = Math.max(this.#resultsSince, versionOfResult(result));
   }
 
   protected override get sessionLimits(): SessionLimits | null {
@@ -103,29 +97,14 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     this.store.timeAdvanced(this.clusterTimeMs);
   }
 
-  /** Returns the shard's size as the group's quota counts it, in bytes. */
-  bytesIn({ countsMemory }: Accounting): number {
-    const { store } = this.store.state;
-    return countsMemory ? store.memoryBytes : store.encodedBytes;
+  /** The shard's size as the group's quota counts it, in bytes. */
+  get bytes(): number {
+    return this.store.state.store.bytes;
   }
 
   /** Executes a command that may grow the store by at most `freeBytes`, the unused part of the group's quota. */
-  applyWithin(
-    group: Accounting,
-    freeBytes: number,
-    command: SessionCommand<Operation>,
-    context: ApplyContext,
-  ): SessionResult<Outcome> {
-    const { store } = this.store.state;
-    return store.withSharedQuota(freeBytes, group.countsMemory, () => this.apply(command, context));
-  }
-
-  /**
-   * Handles a disaster recovery before cluster version 10; later versions use `recovered`. The new sequence number
-   * follows the log's time instead of the recovery's, so two recoveries of one state can issue the same numbers.
-   */
-  recoveredByLogTime(clusterTimeMs: number): void {
-    this.resumeAt(shardScale.numbersPerMs * Math.max(this.clusterTimeMs, clusterTimeMs));
+  applyWithin(freeBytes: number, command: SessionCommand<Operation>, context: ApplyContext): SessionResult<Outcome> {
+    return this.store.state.store.withSharedQuota(freeBytes, () => this.apply(command, context));
   }
 
   /**

@@ -66,7 +66,7 @@
  *    and stops serving if they differ. It also stops if the controller belongs to another store
  *    (`shards/store_identity.ts`).
  *
- * **Shards are frozen on demand**, from cluster version 8 on. If a configuration froze all the shards that it
+ * **Shards are frozen on demand.** If a configuration froze all the shards that it
  * reassigns, the last of them would be unavailable until all the others had moved.
  * 10. A reassigned shard is *leaving*: the group serves it until the next owner first asks for its copy. The leader
  *    then submits "freeze". No byte of a copy is sent before that command is applied, so no two groups serve the shard.
@@ -84,9 +84,9 @@
  *
  * @module
  */
-import { sequenceScalesSince } from "../../../raft/core/version.ts";
 import type { KvMachineOptions } from "../../machine/machine.ts";
-import { lockQueuesSince, recoveredMovesSince, shardTimeSince } from "../../version.ts";
+import { convertTo } from "../../legacy/stores.ts";
+import { rulesOf } from "../../legacy/versions.ts";
 import { type CopyChunk, type CopyName, type CopySource, isReplacement } from "../commands.ts";
 import { accepted, type GroupResult } from "./results.ts";
 import type { FormerHistories } from "./former_histories.ts";
@@ -101,37 +101,51 @@ import {
   type ShardConfiguration,
 } from "../config.ts";
 import { copyKey, type FrozenCopy, type GroupState, type LeavingShard } from "./state.ts";
-import { GainingShard, type OwnerChange } from "./gaining_shard.ts";
+import { type ChunkOutcome, GainingShard, type OwnerChange } from "./gaining_shard.ts";
 import { HostedShard } from "./hosted_shard.ts";
 import type { CopyFailure } from "../protocol.ts";
-import { firstShardSequence } from "../store_identity.ts";
+import { firstSequence, shardScale } from "../../../raft/rsm/service/sequence.ts";
+
+/** The group whose shards move. */
+export interface MovingGroup {
+  readonly group: GroupId;
+  readonly histories: FormerHistories;
+}
 
 /**
- * Executes the steps of moves on a group's state. It is created for one call, because a snapshot replaces the state, and
- * the cluster version changes.
+ * Executes the steps of moves on a group's state. It is created for one call, because a snapshot replaces the state.
+ * `kv/legacy/moves.ts` overrides the steps in which earlier cluster versions differ.
  */
 export class Moves {
+  protected readonly state: GroupState;
+  protected readonly options: KvMachineOptions;
   readonly #group: GroupId;
   readonly #histories: FormerHistories;
-  readonly #state: GroupState;
-  readonly #clusterVersion: number;
-  readonly #options: KvMachineOptions;
 
-  constructor(
-    { group, histories }: { readonly group: GroupId; readonly histories: FormerHistories },
-    state: GroupState,
-    clusterVersion: number,
-    options: KvMachineOptions,
-  ) {
+  constructor({ group, histories }: MovingGroup, state: GroupState, options: KvMachineOptions) {
     this.#group = group;
     this.#histories = histories;
-    this.#state = state;
-    this.#clusterVersion = clusterVersion;
-    this.#options = options;
+    this.state = state;
+    this.options = options;
+  }
+
+  /** The memory of the shards that are still arriving. */
+  get arrivingBytes(): number {
+    return this.state.gaining.values().reduce((sum, { memoryBytes }) => sum + memoryBytes, 0);
+  }
+
+  /** Passes a jump of cluster time on to the served shards. */
+  stepTime(fromMs: number, toMs: number): void {
+    for (const hosted of this.state.serving.values()) hosted.timeStepped(fromMs, toMs);
+  }
+
+  /** See `HostedShard.resumeTimeIfAhead`. */
+  resumeShardsAhead(clusterTimeMs: number): void {
+    for (const hosted of this.state.serving.values()) hosted.resumeTimeIfAhead(clusterTimeMs);
   }
 
   get #number(): number {
-    return this.#state.configuration?.number ?? 0;
+    return this.state.configuration?.number ?? 0;
   }
 
   /**
@@ -139,7 +153,7 @@ export class Moves {
    * {@link LeavingShard}, the request is valid, but the shard must be frozen first.
    */
   copyFor(name: CopyName, since: number, by: GroupId): FrozenCopy | LeavingShard | CopyFailure {
-    const { gaining, configuration } = this.#state;
+    const { gaining, configuration } = this.state;
     if (configuration === null || this.#number < Math.max(since, name.frozenAt)) return "behind";
     const copy = this.#reassigned(name);
     if (copy !== undefined) {
@@ -157,8 +171,8 @@ export class Moves {
   }
 
   #reassigned(name: CopyName): FrozenCopy | LeavingShard | undefined {
-    const leaving = this.#state.leaving.get(name.shard);
-    return leaving?.frozenAt === name.frozenAt ? leaving : this.#state.frozen.get(copyKey(name));
+    const leaving = this.state.leaving.get(name.shard);
+    return leaving?.frozenAt === name.frozenAt ? leaving : this.state.frozen.get(copyKey(name));
   }
 
   /**
@@ -166,7 +180,7 @@ export class Moves {
    * 0 if it is null.
    */
   configure(next: ShardConfiguration, startMs: number | null, isGradual = false): GroupResult {
-    const state = this.#state;
+    const state = this.state;
     const before = state.configuration;
     if (next.number !== (before === null ? 0 : before.number + 1)) return { kind: "refused", reason: "notNext" };
     if (before !== null && !isSameStore(before, next)) {
@@ -174,17 +188,20 @@ export class Moves {
     }
     state.configuration = next;
     const isRegistration = before?.known[this.#group]?.clusterId !== next.known[this.#group]?.clusterId;
-    if (isRegistration && this.#clusterVersion >= recoveredMovesSince) {
-      this.#freezeReassigned();
-      for (const incoming of state.gaining.values()) incoming.expectReplacements(next.number);
-    }
-    if (before !== null && before.abandoned !== null && state.keepsVersions) this.#nameNextOwners(before.number, next);
+    if (isRegistration) this.register(next.number);
+    if (before !== null && before.abandoned !== null) this.nameNextOwners(before.number, next);
     if (before !== null) this.#changeOwners(before, next, startMs, isGradual);
     if (isGivenUp(next, this.#group)) {
       for (const leaving of state.leaving.values()) this.freeze(leaving);
     }
     for (const [key, { group }] of state.obligations) if (isGivenUp(next, group)) state.obligations.delete(key);
     return accepted;
+  }
+
+  /** Repairs the moves whose entries a recovery may have lost (rule 12). */
+  protected register(number: number): void {
+    this.freezeReassigned();
+    for (const incoming of this.state.gaining.values()) incoming.expectReplacements(number);
   }
 
   /** Gains or reassigns each shard that `next` gives to this group or takes from it; see {@link configure}. */
@@ -205,19 +222,18 @@ export class Moves {
         const copy = copyAfter(before, shard);
         this.#change(shard, { kind: "gained", source: copy === null ? null : { ...copy, since: copy.frozenAt } });
         if (copy !== null || startMs === null) continue;
-        this.#state.serving.get(shard)?.startAt(firstShardSequence(next.shards.length, startMs, this.#clusterVersion));
+        this.state.serving.get(shard)?.startAt(this.firstSequence(next.shards.length, startMs));
       }
     }
   }
 
-  /**
-   * Records the next owner of each copy that was frozen when the last group left, in configuration `frozenAt` (rule 7).
-   * Members running early release 0.1 do not record these owners, so their state would diverge. This
-   * method is therefore called only once monotonic key versions are enabled, which requires that all members run a
-   * later release.
-   */
-  #nameNextOwners(frozenAt: number, { shards }: ShardConfiguration): void {
-    const { frozen, gaining } = this.#state;
+  protected firstSequence(_shardCount: number, clusterTimeMs: number): number {
+    return firstSequence(clusterTimeMs, shardScale);
+  }
+
+  /** Records the next owner of each copy that was frozen when the last group left, in configuration `frozenAt` (rule 7). */
+  protected nameNextOwners(frozenAt: number, { shards }: ShardConfiguration): void {
+    const { frozen, gaining } = this.state;
     for (const [shard, to] of shards.entries()) {
       const key = copyKey({ shard, frozenAt });
       const copy = frozen.get(key);
@@ -230,7 +246,7 @@ export class Moves {
 
   /** Applies a change of ownership, or defers it if the shard is still being fetched. */
   #change(shard: number, change: OwnerChange): void {
-    const { leaving, gaining } = this.#state;
+    const { leaving, gaining } = this.state;
     const incoming = gaining.get(shard);
     if (incoming !== undefined) {
       incoming.later.push(change);
@@ -245,7 +261,7 @@ export class Moves {
 
   /** Stops serving a leaving shard, and keeps its copy. Does nothing if the named copy is already frozen or gone. */
   freeze({ shard, frozenAt }: CopyName): void {
-    const { serving, leaving, frozen } = this.#state;
+    const { serving, leaving, frozen } = this.state;
     const copy = leaving.get(shard);
     if (copy?.frozenAt !== frozenAt) return;
     const hosted = serving.get(shard);
@@ -253,14 +269,23 @@ export class Moves {
     leaving.delete(shard);
     serving.delete(shard);
     hosted.store.waiting.close();
-    hosted.store.placement.isMarked = this.#clusterVersion >= shardTimeSince;
+    this.mark(hosted);
     frozen.set(copyKey(copy), { ...copy, hosted });
   }
 
+  /** Marks a copy as one that keeps its own time; see `hosted_shard.ts`. */
+  protected mark({ store }: HostedShard): void {
+    store.placement.isMarked = true;
+  }
+
+  protected newShard(): HostedShard {
+    return new HostedShard(this.options);
+  }
+
   #gain(shard: number, source: CopySource | null): void {
-    if (source === null) return this.#arrived(shard, new HostedShard(this.#options), []);
+    if (source === null) return this.#arrived(shard, this.newShard(), []);
     if (source.group !== this.#group) {
-      this.#state.gaining.set(shard, new GainingShard(source, [], this.#options));
+      this.state.gaining.set(shard, new GainingShard(source, [], this.options));
       return;
     }
     // This group was also the shard's last owner. The shard had no owner in between, so no other group can have fetched
@@ -272,7 +297,7 @@ export class Moves {
 
   /** Removes a reassigned shard's copy from `frozen` and returns it. */
   #unfreeze(shard: number, { frozenAt }: Pick<CopyName, "frozenAt">): HostedShard | null {
-    const { frozen } = this.#state;
+    const { frozen } = this.state;
     this.freeze({ shard, frozenAt });
     const key = copyKey({ shard, frozenAt });
     const copy = frozen.get(key);
@@ -282,27 +307,33 @@ export class Moves {
 
   #arrived(shard: number, hosted: HostedShard, later: readonly OwnerChange[]): void {
     // A shard that starts empty after a loss supersedes the data that this group kept for the lost group.
-    const superseded = this.#state.leaving.get(shard);
+    const superseded = this.state.leaving.get(shard);
     if (superseded !== undefined) this.freeze(superseded);
     hosted.store.placement.isMarked = false;
-    hosted.store.compactAt(this.#clusterVersion);
-    const { store } = hosted.store.state;
-    if (this.#state.keepsVersions) store.keepVersions(0);
-    else store.forgetVersions();
-    this.#state.gaining.delete(shard);
-    this.#state.serving.set(shard, hosted);
+    this.convert(hosted);
+    this.state.gaining.delete(shard);
+    this.state.serving.set(shard, hosted);
     for (const change of later) this.#change(shard, change);
+  }
+
+  /** A copy never changes, so it may have the form of an earlier cluster version. */
+  protected convert({ store }: HostedShard): void {
+    convertTo(rulesOf(), store.state.store);
+  }
+
+  protected take(incoming: GainingShard, chunk: CopyChunk): ChunkOutcome {
+    return incoming.take(chunk);
   }
 
   /** Adds a chunk to a shard that is being fetched (rule 4), and serves the shard once it is complete. */
   install(chunk: CopyChunk, clusterTimeMs: number): GroupResult {
-    const { gaining, obligations, configuration } = this.#state;
+    const { gaining, obligations, configuration } = this.state;
     const { shard, frozenAt } = chunk;
     const incoming = gaining.get(shard);
     if (incoming === undefined || frozenAt !== incoming.source.frozenAt) {
       return { kind: "refused", reason: "notExpected" };
     }
-    const outcome = incoming.take(chunk, this.#clusterVersion);
+    const outcome = this.take(incoming, chunk);
     switch (outcome.kind) {
       case "more":
         return accepted;
@@ -312,11 +343,8 @@ export class Moves {
         return { kind: "refused", reason: "damaged" };
       case "complete": {
         const { source, later } = incoming;
-        // Members that run an older release ignore the lock queues in the copy, so all members must discard the queues
-        // to stay identical. The clients that were waiting for a lock notice this, and fall back to polling.
-        if (this.#clusterVersion < lockQueuesSince) outcome.hosted.store.state.locks.forgetQueues();
-        if (isReplacement(source)) this.#skipLostNumbers(outcome.hosted, clusterTimeMs);
-        this.#resume(outcome.hosted, source.group === backupGroup, clusterTimeMs);
+        if (isReplacement(source)) this.skipLostNumbers(outcome.hosted, clusterTimeMs);
+        this.resume(outcome.hosted, source.group === backupGroup, clusterTimeMs);
         if (configuration === null || !isGivenUp(configuration, source.group)) {
           obligations.set(copyKey(chunk), { shard, ...source });
         }
@@ -330,8 +358,7 @@ export class Moves {
    * Starts the time of an arriving shard, before a deferred change can freeze it again. A restored shard has skipped its
    * lost sequence numbers, and now skips the lost key versions.
    */
-  #resume(hosted: HostedShard, isRestored: boolean, clusterTimeMs: number): void {
-    if (this.#clusterVersion < shardTimeSince) return;
+  protected resume(hosted: HostedShard, isRestored: boolean, clusterTimeMs: number): void {
     if (isRestored) hosted.store.skipped(hosted.sequence);
     else hosted.resumeTime(clusterTimeMs);
     hosted.timeStepped(0, clusterTimeMs);
@@ -355,13 +382,13 @@ export class Moves {
    * latest configuration that gave up any group.
    */
   #isWithheld({ to }: LeavingShard, since: number): boolean {
-    const { configuration } = this.#state;
+    const { configuration } = this.state;
     return configuration !== null && isGivenUp(configuration, to) && since < lastGivenUpAt(configuration);
   }
 
   /** Gives up a copy that is lost, and takes the shard from `source` instead. If that is null, the shard starts empty. */
   replace({ shard, frozenAt }: CopyName, source: CopySource | null, clusterTimeMs: number): GroupResult {
-    const { gaining, configuration } = this.#state;
+    const { gaining, configuration } = this.state;
     const incoming = gaining.get(shard);
     if (configuration === null || incoming?.source.frozenAt !== frozenAt) {
       return { kind: "refused", reason: "notExpected" };
@@ -369,41 +396,41 @@ export class Moves {
     const mayBeLost = isGivenUp(configuration, incoming.source.group) || isReplacement(incoming.source);
     if (!mayBeLost) return { kind: "refused", reason: "notExpected" };
     if (source !== null && source.group !== this.#group) {
-      gaining.set(shard, new GainingShard(source, incoming.later, this.#options));
+      gaining.set(shard, new GainingShard(source, incoming.later, this.options));
       return accepted;
     }
     const own = source === null ? null : this.#unfreeze(shard, source);
-    const hosted = own ?? new HostedShard(this.#options);
-    this.#skipLostNumbers(hosted, clusterTimeMs);
-    this.#resume(hosted, true, clusterTimeMs);
+    const hosted = own ?? this.newShard();
+    this.skipLostNumbers(hosted, clusterTimeMs);
+    this.resume(hosted, true, clusterTimeMs);
     this.#arrived(shard, hosted, incoming.later);
     return accepted;
   }
 
   /** Handles a disaster recovery (rule 10). A copy that has a next owner is unaffected, because it never changes. */
   recovered(clusterTimeMs: number, recoveredAtMs: number): void {
-    // A leaving shard may have issued numbers in the lost entries too. Earlier versions did not skip those.
-    if (this.#clusterVersion < recoveredMovesSince) this.#freezeReassigned();
-    for (const hosted of this.#state.serving.values()) this.#skipLostNumbers(hosted, clusterTimeMs, recoveredAtMs);
-    this.#freezeReassigned();
-    if (this.#clusterVersion < sequenceScalesSince) return;
-    // The last group to leave may have rejoined in the lost entries, and served its copies again.
-    for (const { to, hosted } of this.#state.frozen.values()) {
+    // A leaving shard may have issued numbers in the lost entries too.
+    for (const hosted of this.state.serving.values()) this.skipLostNumbers(hosted, clusterTimeMs, recoveredAtMs);
+    this.freezeReassigned();
+    this.recoverUnownedCopies(clusterTimeMs, recoveredAtMs);
+  }
+
+  /** The last group to leave may have rejoined in the lost entries, and served its copies again. */
+  protected recoverUnownedCopies(clusterTimeMs: number, recoveredAtMs: number): void {
+    for (const { to, hosted } of this.state.frozen.values()) {
       if (to !== noGroup) continue;
       hosted.recovered(clusterTimeMs, recoveredAtMs);
-      // Older members would ignore its version floor.
-      hosted.store.placement.isMarked = this.#clusterVersion >= shardTimeSince;
+      this.mark(hosted);
     }
   }
 
   /** Skips the sequence numbers that a shard's lost commands may have used, and forces its watches to restart. */
-  #skipLostNumbers(hosted: HostedShard, clusterTimeMs: number, nowMs: number = clusterTimeMs): void {
-    if (this.#clusterVersion >= sequenceScalesSince) hosted.recovered(clusterTimeMs, nowMs);
-    else hosted.recoveredByLogTime(clusterTimeMs);
+  protected skipLostNumbers(hosted: HostedShard, clusterTimeMs: number, nowMs: number = clusterTimeMs): void {
+    hosted.recovered(clusterTimeMs, nowMs);
   }
 
-  #freezeReassigned(): void {
-    for (const leaving of this.#state.leaving.values()) this.freeze(leaving);
-    for (const incoming of this.#state.gaining.values()) incoming.freezeOnArrival();
+  protected freezeReassigned(): void {
+    for (const leaving of this.state.leaving.values()) this.freeze(leaving);
+    for (const incoming of this.state.gaining.values()) incoming.freezeOnArrival();
   }
 }

@@ -24,6 +24,7 @@
  *
  * @module
  */
+import { startUnder } from "../../legacy/stores.ts";
 import type { KvMachineOptions } from "../../machine/machine.ts";
 import { type CopyName, type CopySource, frozenAtLayout, shardLayout, sourceLayout } from "../commands.ts";
 import type { GroupId } from "../config.ts";
@@ -169,7 +170,8 @@ function partsOf({ serving, leaving, frozen, gaining, obligations, countsMemory 
 
 function contentOf(hosted: HostedShard): Iterable<Uint8Array> {
   const { state, placement } = hosted.store;
-  const isBlank = hosted.sequence === 0 && !state.store.keepsVersions && !state.store.isCompact && !placement.isMarked;
+  const { keepsVersions, accounting: { format } } = state.store;
+  const isBlank = hosted.sequence === 0 && !keepsVersions && !format.isCompact && !placement.isMarked;
   return isBlank ? [] : hosted.slices();
 }
 
@@ -231,7 +233,7 @@ export class GroupSnapshotReader {
 
   #header({ group, ...settings }: GroupHeader): void {
     if (group !== this.#group) throw new ShapeError(`this is a snapshot of group ${group}, not ${this.#group}`);
-    Object.assign(this.#state, settings);
+    Object.assign(this.#state, settings, { countsMemory: false });
   }
 
   #part(frame: GroupFrame): void {
@@ -288,6 +290,7 @@ export class GroupSnapshotReader {
     };
     this.#finish = () => {
       if (hasContent) restoring.end();
+      else startUnder({ isCompact: false, keepsVersions: false }, hosted.store.state.store, this.#options.cluster);
       keep(hosted);
     };
   }

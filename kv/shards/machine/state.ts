@@ -49,13 +49,9 @@ export interface GroupState {
    * `openTerm`. A write fails if it would raise the total size of the group's shards above the quota.
    */
   quotaBytes: number;
-  /** Whether the quota counts memory usage instead of encoded size; see `kv/state/memory.ts`. */
+  /** False only in an old group; see `kv/legacy/accounting.ts`. */
   countsMemory: boolean;
-  /**
-   * Whether the served shards use monotonic key versions; see `Store.keepVersions`. Only a command in the group's log
-   * enables this. An arriving copy has its own setting, but the group ignores it. Members running older releases cannot
-   * read that setting, so using it would make the replicas diverge.
-   */
+  /** False only in an old group; see `kv/legacy/key_versions.ts`. */
   keepsVersions: boolean;
   /** Shards that the group serves. */
   readonly serving: Map<number, HostedShard>;
@@ -81,7 +77,7 @@ export function emptyGroupState(): GroupState {
     frozen: new Map(),
     obligations: new Map(),
   };
-  return { configuration: null, openTerm: 0, quotaBytes: 0, countsMemory: false, keepsVersions: false, ...maps };
+  return { configuration: null, openTerm: 0, quotaBytes: 0, countsMemory: true, keepsVersions: true, ...maps };
 }
 
 /** Returns the map key that identifies a copy. */

@@ -19,14 +19,14 @@ export function groupStatusOf(
     ...[...state.serving].map(([shard, hosted]): ShardStatus => {
       const { keys } = hosted.store.statistics();
       const { to: peer = noGroup, frozenAt = 0 } = state.leaving.get(shard) ?? {};
-      return { shard, state: frozenAt === 0 ? "serving" : "lost", keys, bytes: hosted.bytesIn(state), peer, frozenAt };
+      return { shard, state: frozenAt === 0 ? "serving" : "lost", keys, bytes: hosted.bytes, peer, frozenAt };
     }),
     ...[...state.gaining].map(([shard, copy]): ShardStatus => (
       { shard, state: "gaining", keys: 0, bytes: copy.bytes, peer: copy.source.group, frozenAt: copy.source.frozenAt }
     )),
     ...[...state.frozen.values()].map(({ shard, hosted, to, frozenAt }): ShardStatus => {
       const { keys } = hosted.store.statistics();
-      return { shard, state: "lost", keys, bytes: hosted.bytesIn(state), peer: to, frozenAt };
+      return { shard, state: "lost", keys, bytes: hosted.bytes, peer: to, frozenAt };
     }),
   ];
   return {

@@ -28,10 +28,6 @@ export function groupTasks(
       due: () => machine.versionToKeep,
       propose: (above, onSettled) => submit({ kind: "versions", above }, onSettled),
     },
-    accounting: {
-      isDue: () => !machine.state.countsMemory,
-      propose: () => void leader.submit({ kind: "countMemory" }).catch((error) => replica.node.fail(error)),
-    },
     expiry: {
       machine,
       service: replica,

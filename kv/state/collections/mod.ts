@@ -40,7 +40,7 @@ import { keysOnlyCodec } from "../packed/codecs.ts";
 import { packedMap } from "../packed/packed_map.ts";
 import { Work } from "./work.ts";
 import { endOfPrefix, type Value } from "../../values.ts";
-import { collectionsSince, foreignKeysSince } from "../../version.ts";
+import type { Rules } from "../rules.ts";
 import type { OrderedMapView } from "../../../raft/common/containers/ordered_map.ts";
 
 /** An index, prepared for use. */
@@ -68,7 +68,7 @@ export interface Collection {
 
 /** The part of `ClusterSettings` that collections use. */
 interface Cluster {
-  clusterVersion(): number;
+  rules(): Rules;
   quotaBytes(): number;
   readonly group?: { isInOneShard(prefix: string): boolean };
 }
@@ -114,14 +114,14 @@ export class Collections {
     this.nested = new NestedCounts(keys);
   }
 
-  /** Whether commands run under at least this cluster version. */
-  hasVersion(since: number): boolean {
-    return (this.cluster?.clusterVersion() ?? 0) >= since;
+  /** Whether commands run under this rule. */
+  hasRule(rule: keyof Rules): boolean {
+    return this.cluster?.rules()[rule] ?? false;
   }
 
   /** Whether a catalog with this name would declare a collection. */
   allows(name: string): boolean {
-    return this.hasVersion(collectionsSince) && (this.cluster?.group?.isInOneShard(name) ?? true);
+    return this.hasRule("hasCollections") && (this.cluster?.group?.isInOneShard(name) ?? true);
   }
 
   get(name: string): Collection | undefined {
@@ -161,7 +161,7 @@ export class Collections {
 
   /** Yields the keys to sweep: those below `NAME@i/` that belong to no index, and are not foreign. */
   *strayKeys(collection: Collection): Generator<string> {
-    const sparesForeignKeys = this.hasVersion(foreignKeysSince);
+    const sparesForeignKeys = this.hasRule("sparesForeignKeys");
     const start = collection.name.length + indexesSuffix.length;
     let foreignFolders = 0;
     for (const [first, until] of rangesBetweenIndexes(collection)) {
@@ -185,7 +185,7 @@ export class Collections {
    * behind is not foreign, unless it is too much to check in one command.
    */
   hasForeignKeys(name: string): boolean {
-    if (!this.hasVersion(foreignKeysSince)) return false;
+    if (!this.hasRule("sparesForeignKeys")) return false;
     for (const prefix of [name + indexesSuffix, name + metaSuffix]) {
       for (const [key] of this.#keys.range(prefix, endOfPrefix(prefix))) {
         if (key === name + catalogSuffix) continue;
@@ -206,7 +206,7 @@ export class Collections {
 
   /** Returns the name of a collection that is due, or null. This is cheap enough to ask after each command. */
   nextDue(): string | null {
-    if (this.#maybeDue.size === 0 || !this.hasVersion(collectionsSince)) return null;
+    if (this.#maybeDue.size === 0 || !this.hasRule("hasCollections")) return null;
     for (let name = this.#maybeDue.keyAt(0); name !== undefined; name = this.#maybeDue.keyAt(0)) {
       if (this.isDue(name)) return name;
       this.#maybeDue.delete(name);

@@ -26,7 +26,6 @@ import { endsWithId } from "../collections/index_keys.ts";
 import type { Collection, Index } from "../collections/mod.ts";
 import { valueOf } from "../entry.ts";
 import { endOfPrefix } from "../../values.ts";
-import { jointBuildsSince } from "../../version.ts";
 
 /** A build within one command. */
 interface Build {
@@ -89,7 +88,7 @@ function filledBy({ collection, at }: Build, { joined = [] }: Progress): Index[]
 /** Returns the tags of the indexes that join a fill which begins now. */
 function joiners({ tables: { store }, collection, at }: Build): string[] {
   const tags: string[] = [];
-  if (!store.collections.hasVersion(jointBuildsSince)) return tags;
+  if (!store.collections.hasRule("joinsBuilds")) return tags;
   for (const { prefix, stored } of collection.indexes.slice(at + 1)) {
     if (stored.failure !== undefined || store.entries.count(...boundsAfter(prefix, null)) > 0) break;
     tags.push(stored.tag);

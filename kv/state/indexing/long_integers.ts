@@ -10,7 +10,6 @@ import type { Index } from "../collections/mod.ts";
 import { parseRecord } from "./parse.ts";
 import type { Store } from "../store.ts";
 import type { Value } from "../../values.ts";
-import { longIntegersSince } from "../../version.ts";
 
 /** Two records that have the same entry in a unique index. */
 interface Collision {
@@ -25,7 +24,7 @@ type StoredRecord = { readonly id: string; readonly value: Value };
 
 /** Whether the store reports a collision as one that {@link differInDigits} explains. */
 export function isRoundingCollision(store: Store, { index, records, id, holder }: Collision): boolean {
-  if (!store.collections.hasVersion(longIntegersSince)) return false;
+  if (!store.collections.hasRule("comparesAllDigits")) return false;
   const read = (id: string): StoredRecord => ({ id, value: store.read(records + id).value });
   return differInDigits(index, read(id), read(holder));
 }

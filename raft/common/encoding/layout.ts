@@ -9,7 +9,7 @@
  * - What runs for each request, log entry or stored key, where a table costs too much: the envelopes of requests and
  *   replies, log entries, and the keys and sessions in snapshots. They also keep or borrow parts of their input.
  * - Maps and values without fixed fields: a node's status, MapReduce's messages, and the state of `replicate()`.
- * - The `legacy_*` readers, which must accept damaged or unknown data.
+ * - The readers in `legacy/`, which must accept damaged or unknown data.
  *
  * @module
  */

@@ -2,13 +2,12 @@
  * Decides who counts as a node. A node bypasses the access tokens, and can read and write the log.
  *
  * With TLS, a certificate decides. Otherwise a caller is *proven* if it has the node key (`wire/node_proof.ts`), and a
- * mere claim is believed unless this node *demands* the proof. It does so while there are tokens, and either it is the
- * only member of a store without shards, or the cluster version is at least {@link nodeKeySince}.
+ * mere claim is believed unless this node *demands* the proof. It does so while there are tokens.
  *
  * Invariants:
  * - **Trust is checked at each use**, because a connection may be older than the demand.
- * - **A demand begins only once nobody would be cut off.** The first token and the switch of the cluster version wait
- *   for the proof of every member (`leader/node_key_checks.ts`). With tokens, a node becomes a member only by its proof.
+ * - **A demand begins only once nobody would be cut off.** The first token waits for the proof of every member
+ *   (`leader/node_key_checks.ts`). With tokens, a node becomes a member only by its proof.
  * - **A node that has not caught up keeps the demand.** It reads the tokens from its stored log at its start. If it has
  *   none, it adopts the demand from the first proven node that it dials.
  *
@@ -16,7 +15,6 @@
  */
 import { membersOf } from "../../core/configuration.ts";
 import type { Configuration, NodeId } from "../../core/types.ts";
-import { nodeKeySince } from "../../core/version.ts";
 import type { Caller, HelloReply } from "../../wire/hello.ts";
 
 /** What a node's service knows about its access tokens. */
@@ -95,15 +93,13 @@ export class NodeTrust {
   /** Whether this node refuses to take an unproven caller for a node, and says so. */
   get isDemanded(): boolean {
     if (!this.dependsOnKey) return false;
-    const hasTokens = this.#hasTokens();
-    return this.#isDemandAdopted || (hasTokens === true && this.#mayDemand);
+    return this.#hasTokens() === true || this.#isDemandAdopted;
   }
 
   /** Whether a claim without a proof is believed. While the tokens are unknown, it is neither believed nor refused. */
   get believesClaims(): boolean {
     if (!this.dependsOnKey) return true;
-    const hasTokens = this.#hasTokens();
-    return !this.#isDemandAdopted && (hasTokens === false || !this.#mayDemand);
+    return this.#hasTokens() === false && !this.#isDemandAdopted;
   }
 
   /** Whether a caller has a node's rights. */
@@ -119,7 +115,7 @@ export class NodeTrust {
   /** Called with the reply of a proven node that demands the proof. */
   adoptDemand({ clusterId }: HelloReply): void {
     const own = this.#node.clusterId;
-    const isPartner = this.#options.tokens?.partners !== undefined && this.#mayDemand;
+    const isPartner = this.#options.tokens?.partners !== undefined;
     if (own === "" || own === clusterId || isPartner) this.#isDemandAdopted = true;
   }
 
@@ -132,10 +128,6 @@ export class NodeTrust {
   /** Remembers what the service knows, for a time in which it does not. Call it regularly. */
   refresh(): void {
     if (this.dependsOnKey) this.#hasTokens();
-  }
-
-  get #mayDemand(): boolean {
-    return this.#node.knownConfiguration.version >= nodeKeySince || this.isAlone();
   }
 
   #hasTokens(): boolean | null {

@@ -26,7 +26,7 @@
  */
 import type { RaftEvent } from "../../core/message.ts";
 import type { Term } from "../../core/types.ts";
-import { timeStepsSince } from "../../core/version.ts";
+import { rulesOf } from "../../legacy/versions.ts";
 import type { Clock } from "../../common/ports/clock.ts";
 
 /**
@@ -81,7 +81,9 @@ export class Timestamps {
     this.#monotonicMs = this.#clock.monotonicMs();
     this.#wallMs = this.#clock.wallMs();
     const clusterTimeMs = this.#wallMs;
-    if (clusterVersion < timeStepsSince || this.#isContinuous(term)) return { clusterTimeMs, elapsedMs: undefined };
+    if (!rulesOf(clusterVersion).recordsTimeSteps || this.#isContinuous(term)) {
+      return { clusterTimeMs, elapsedMs: undefined };
+    }
     return { clusterTimeMs, elapsedMs: Math.max(0, Math.floor(this.#monotonicMs - this.#previousMs) - roundingMs) };
   }
 

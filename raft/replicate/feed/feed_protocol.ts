@@ -17,7 +17,7 @@
  * A state's id is the id of the log entry that last changed the state (`raft/replicate/speculation/changes_entry.ts`). The id
  * is random, so it identifies one state across all nodes of all clusters. The exception is id 0, which means "no id". A
  * state has id 0 if it was last changed by a command from before cluster version 4, which every node ran itself (see
- * `legacy_commands.ts`).
+ * `legacy/commands.ts`).
  *
  * @module
  */

@@ -20,7 +20,7 @@
  * - A field keeps its stored kind (`field_kinds.ts`). If the program cannot use that kind, its node is unready, and the
  *   last step of its migration fails. The stored version then stays as it was, so that the former program can return.
  * - Before cluster version 7, deletions are not recorded, so a missing field may be either new or deleted. A program
- *   without a `version` then treats the field as deleted, and emits a warning (`legacy_deletions.ts`).
+ *   without a `version` then treats the field as deleted, and emits a warning (`legacy/deletions.ts`).
  *
  * @module
  */

@@ -33,7 +33,6 @@
  *
  * @module
  */
-import { deduplicationSince, speculativeEntriesSince } from "../../core/version.ts";
 import { CborReader } from "../../common/encoding/cbor_reader.ts";
 import { CborWriter } from "../../common/encoding/cbor_writer.ts";
 import {
@@ -161,8 +160,7 @@ export class LogCodec<Command, Result> implements CommandCodec<LogCommand<Comman
 
   /** See {@link CommandCodec}. */
   sinceOf(command: LogCommand<Command, Result>): number {
-    if (command.kind === "begin") return speculativeEntriesSince;
-    if (command.kind === "changes") return command.rejectsDuplicates ? deduplicationSince : speculativeEntriesSince;
+    if (command.kind === "begin" || command.kind === "changes") return 0;
     return this.#protocol.sinceOf?.(command) ?? 0;
   }
 }

@@ -22,7 +22,7 @@ import {
 } from "./changes_entry.ts";
 import type { SessionResult } from "../../rsm/service/protocol.ts";
 import type { Restoring } from "../../rsm/service/served_machine.ts";
-import { repairingReader, repairSessions } from "./legacy_session_repair.ts";
+import { repairingReader, repairSessions } from "../legacy/session_repair.ts";
 import type { SessionsReader, SnapshotHead } from "../../rsm/service/session_snapshot.ts";
 import { Sessions } from "../../rsm/service/server/sessions.ts";
 
@@ -143,7 +143,7 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
   }
 
   /**
-   * Returns a reader that repairs damaged sessions with `legacy_session_repair.ts`. Only a snapshot taken after a speculative
+   * Returns a reader that repairs damaged sessions with `legacy/session_repair.ts`. Only a snapshot taken after a speculative
    * entry can need the repair.
    */
   protected override sessionsReader(head: SnapshotHead): SessionsReader<Result> {

@@ -53,7 +53,7 @@ import {
 } from "./copy.ts";
 import { InheritedNames, type Invocation } from "./inherited.ts";
 import { moveFinder } from "./moved_maps.ts";
-import { createLegacyProxy } from "./legacy_proxies.ts";
+import { createLegacyProxy } from "../legacy/proxies.ts";
 import { createProxy } from "./proxies.ts";
 import { type Growth, growthOf, sizeOf } from "./size.ts";
 import { ReplicatedMap } from "./replicated_map.ts";

@@ -10,7 +10,7 @@ import { CborError } from "../../common/encoding/cbor.ts";
 import { ShapeError } from "../../common/encoding/fields.ts";
 import { encodeSnapshotHeader, openSnapshot } from "../../common/encoding/snapshot_header.ts";
 import { type FileSystem, isCorruptError, StorageError } from "../../common/ports/file_system.ts";
-import { kindsOfSnapshot } from "../../server/legacy_machine_kind.ts";
+import { kindsOfSnapshot } from "../../legacy/machine_kind.ts";
 import { skippingBadSectors } from "../../storage/bad_sectors.ts";
 import { configurationOf, readDirectory } from "../../storage/directory.ts";
 import { lockToRead } from "../../storage/examine.ts";

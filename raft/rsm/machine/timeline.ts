@@ -5,7 +5,7 @@
  * @module
  */
 import type { Entry } from "../../core/types.ts";
-import { scopedIdsSince } from "../../core/version.ts";
+import { rulesOf } from "../../legacy/versions.ts";
 import type { StateMachine } from "./state_machine.ts";
 
 type Listener = Pick<StateMachine<never, unknown>, "bootstrapped" | "recovered" | "timeStepped" | "usesVersion">;
@@ -18,7 +18,7 @@ export class Timeline {
   readonly #machine: Listener;
   #clusterTimeMs = 0;
   /** The cluster version in the last configuration entry. */
-  #clusterVersion = 0;
+  #rules = rulesOf();
 
   /** Starts before the first entry. */
   constructor(machine: Listener) {
@@ -54,11 +54,11 @@ export class Timeline {
     const measuredMs = this.#clusterTimeMs + elapsedMs;
     if (!isFirst && measuredMs < clusterTimeMs) this.#machine.timeStepped?.(measuredMs, clusterTimeMs);
     this.#clusterTimeMs = clusterTimeMs;
-    if (isFirst && this.#clusterVersion >= scopedIdsSince) this.#machine.bootstrapped?.(clusterTimeMs);
+    if (isFirst && this.#rules.startsByClock) this.#machine.bootstrapped?.(clusterTimeMs);
   }
 
   #useVersion(clusterVersion: number): void {
-    this.#clusterVersion = clusterVersion;
+    this.#rules = rulesOf(clusterVersion);
     if (this.#machine.usesVersion?.(clusterVersion, this.#clusterTimeMs) === true) this.#isConverted = true;
   }
 }

@@ -36,7 +36,7 @@
 export const skippedNumbers: number = 2 ** 38;
 
 /** The unit of offsets: 100 days on a cluster's scale. */
-const step = 2 * skippedNumbers;
+export const step: number = 2 * skippedNumbers;
 
 /** How the sequence numbers of a state relate to the wall clock. */
 export interface SequenceScale {
@@ -54,16 +54,14 @@ export interface SequenceScale {
  */
 export const clusterScale: SequenceScale = { numbersPerMs: 64, steps: 64, periodMs: 13 * 2 ** 38 };
 
-/** The scale of a cluster's state before `lossesFollowClockSince`. Its offset was only an upper bound. */
-const legacyScale: SequenceScale = { numbersPerMs: 64, steps: 64, periodMs: 7 * 2 ** 39 };
-
 /**
  * The scale of a shard. It needs no offset, because earlier releases counted the time of a restored shard from 2020, and
  * added none for a recovery.
  */
 export const shardScale: SequenceScale = { numbersPerMs: 16, steps: 0, periodMs: 7 * 2 ** 39 };
 
-function withoutOffset(timeMs: number, scale: SequenceScale): number {
+/** Returns the number of a time, without the offset of its scale. */
+export function withoutOffset(timeMs: number, scale: SequenceScale): number {
   return scale.numbersPerMs * (Math.floor(timeMs) % scale.periodMs);
 }
 
@@ -71,7 +69,7 @@ function withoutOffset(timeMs: number, scale: SequenceScale): number {
  * Normally this is `nowMs`. If the clock is behind `savedMs`, the difference is added to `savedMs`. Clamping to `savedMs`
  * would give two restores the same numbers.
  */
-function resumedMsOf(savedMs: number, nowMs: number): number {
+export function resumedMsOf(savedMs: number, nowMs: number): number {
   return savedMs + Math.abs(nowMs - savedMs);
 }
 
@@ -88,19 +86,4 @@ export function sequenceAfterLoss(sequence: number, savedMs: number, nowMs: numb
   const byClock = withoutOffset(resumedMsOf(savedMs, nowMs), scale);
   const neededSteps = Math.ceil((sequence - byClock) / step);
   return byClock + Math.max(scale.steps, neededSteps) * step;
-}
-
-/** Replays the start of a plain state before `lossesFollowClockSince`. */
-export function legacyFirstSequence(clusterTimeMs: number): number {
-  return withoutOffset(clusterTimeMs, legacyScale);
-}
-
-/**
- * Replays the recovery of a plain state before `lossesFollowClockSince`. It added one step to the offset that the state
- * had, rounded to whole steps. If `isBounded`, the offset stopped growing at that of the scale.
- */
-export function legacySequenceAfterLoss(sequence: number, savedMs: number, nowMs: number, isBounded: boolean): number {
-  const steps = 1 + Math.max(0, Math.round((sequence - legacyFirstSequence(savedMs)) / step));
-  if (isBounded && steps > legacyScale.steps) return sequenceAfterLoss(sequence, savedMs, nowMs, legacyScale);
-  return Math.max(sequence + skippedNumbers, legacyFirstSequence(resumedMsOf(savedMs, nowMs)) + steps * step);
 }

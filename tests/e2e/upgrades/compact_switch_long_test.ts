@@ -1,7 +1,7 @@
 /** Upgrades a full store to cluster version 12, with real processes that are killed around the switch. */
 import { assert, assertEquals, assertLess, assertStringIncludes } from "@std/assert";
 import { Clerk, ClerkError, type KvStatus, MembersClient } from "../../../mod.ts";
-import { compactSince } from "../../../kv/version.ts";
+import { firstVersions } from "../../../kv/legacy/versions.ts";
 import { unpackBundle } from "../../releases/bundle.ts";
 import { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
@@ -105,7 +105,7 @@ Deno.test("a full store of 0.16.0 loses nothing in crashes around its switch, an
   const finishing = new MembersClient(nodes.addresses).finishUpgrade().catch(() => {});
   await underLoad(() => Promise.all([finishing, ...nodes.ids.map(crashAtEachPoint)]));
   const switched = await checkAll();
-  assertEquals([switched.clusterVersion, switched.quotaBytes], [compactSince, full.quotaBytes]);
+  assertEquals([switched.clusterVersion, switched.quotaBytes], [firstVersions.isCompact, full.quotaBytes]);
   assertLess(switched.storeBytes, 0.7 * full.storeBytes);
 
   await nodes.kill(...nodes.ids);

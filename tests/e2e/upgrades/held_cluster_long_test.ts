@@ -3,7 +3,7 @@
  * upgrade of such a cluster, which the first leader of this code migrates. An old release only writes the directories.
  */
 import { assertEquals, assertGreater, assertMatch, assertRejects } from "@std/assert";
-import { lockQueuesSince } from "../../../kv/version.ts";
+import { firstVersions } from "../../../kv/legacy/versions.ts";
 import { minWireVersion } from "../../../raft/core/version.ts";
 import { type Bundle, unpackBundle } from "../../releases/bundle.ts";
 import { needingHistory, sourcesOf } from "../../releases/history.ts";
@@ -44,7 +44,7 @@ for (const [release, clusterVersion] of [["0.1.0-early", 3], ["0.4.0", 9]] as co
     await cluster.startAll(earlier);
     await cluster.lead("n3");
     // Only clients of 0.15.0 can poll for a lock, as the oldest clusters require.
-    await cluster.startClients(earlier.release, { locksSince: lockQueuesSince });
+    await cluster.startClients(earlier.release, { locksSince: firstVersions.hasLockQueues });
     assertEquals(await versions(), new Set([clusterVersion]));
     const { version: keyVersion } = await clerk.getWithVersion("recreated");
 

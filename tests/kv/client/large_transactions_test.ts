@@ -2,7 +2,6 @@
 import { assert, assertEquals, assertLess, assertRejects } from "@std/assert";
 import { claimsOf } from "../../../kv/client/ordering.ts";
 import { branchesOf } from "../../../kv/client/transactions/transaction.ts";
-import { largeTransactionsSince } from "../../../kv/version.ts";
 import { ClerkError, step } from "../../../mod.ts";
 import { CallOrder } from "../../../raft/rsm/service/client/order/call_order.ts";
 import { Claim } from "../../../raft/rsm/service/client/order/claims.ts";
@@ -49,7 +48,7 @@ slow.test("an older cluster refuses large transactions with the upgrade step, an
   using simulation = new Simulation({ seed: 1 });
   const cluster = new KvCluster(simulation, { size: 1, upgradeAfterMs: Infinity });
   await simulation.run(async () => {
-    await cluster.startAll({ release, version: largeTransactionsSince - 1 });
+    await cluster.startAll({ release, version: 10 });
     const clerk = cluster.client();
     async function assertAdvice(text: string): Promise<void> {
       const calls = [129, 10_000, 10_000, 128].map((count) => clerk.txn(increments(count, "n")));

@@ -2,7 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Buffer } from "node:buffer";
 import type { Operation } from "../../../kv/operations/mod.ts";
-import { compactSince } from "../../../kv/version.ts";
+import { firstVersions } from "../../../kv/legacy/versions.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 import { drawVariedCommand } from "../../support/varied_commands.ts";
@@ -24,7 +24,7 @@ Deno.test("compact store: replay and restore agree on every table, and no write 
       "kvWork.step": 30,
     });
     const random = new SeededRandom(seed);
-    const replaying = new Driver(compactSince - 1, { maxBytes: quotaBytes });
+    const replaying = new Driver(firstVersions.isCompact - 1, { maxBytes: quotaBytes });
     let restoring = replaying.restarted();
     const leases = [1];
     let refusals = 0;
@@ -47,7 +47,7 @@ Deno.test("compact store: replay and restore agree on every table, and no write 
       if (step % 20 === 0) replaying.machine.expiryOperations(replaying.nowMs).forEach(apply);
       if (step === 220) {
         const legacyBytes = replaying.store.bytes;
-        for (const driver of [replaying, restoring]) driver.switchTo(compactSince);
+        for (const driver of [replaying, restoring]) driver.switchTo(firstVersions.isCompact);
         assert(replaying.store.bytes < legacyBytes);
       }
       if (step % 50 !== 0) continue;

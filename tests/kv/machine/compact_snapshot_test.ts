@@ -5,7 +5,7 @@ import { KvMachine } from "../../../kv/machine/machine.ts";
 import { entriesIn } from "../../../kv/machine/snapshot_entries.ts";
 import { CorruptStateError, WrongContentsError } from "../../../kv/state/corruption.ts";
 import { owned } from "../../../kv/state/entry.ts";
-import { compactSince } from "../../../kv/version.ts";
+import { firstVersions } from "../../../kv/legacy/versions.ts";
 import { CborError, type CborValue } from "../../../raft/common/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
 import { ShapeError } from "../../../raft/common/encoding/fields.ts";
@@ -17,7 +17,7 @@ import { joined, restored, snapshotOf } from "../snapshots.ts";
 import { Driver, put } from "../state/collections/driver.ts";
 import { variedStore } from "./varied_store.ts";
 
-const legacy = compactSince - 1;
+const legacy = firstVersions.isCompact - 1;
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 const copied = (slices: Iterable<Uint8Array>): Uint8Array[] => Array.from(slices, (slice) => slice.slice());
 
@@ -54,8 +54,8 @@ function smallSnapshot(rows = smallRows, version = 6): Uint8Array {
 
 Deno.test("compact snapshot: keeps its released bytes, whenever the store has switched", () => {
   const switched = smallStore(legacy);
-  switched.switchTo(compactSince);
-  for (const { machine } of [smallStore(compactSince), switched]) {
+  switched.switchTo(firstVersions.isCompact);
+  for (const { machine } of [smallStore(firstVersions.isCompact), switched]) {
     assertEquals(snapshotOf(machine), smallSnapshot());
     assertEquals(entriesOf(restored(smallSnapshot())), entriesOf(machine));
   }
@@ -65,7 +65,7 @@ Deno.test("compact snapshot: only a group at version 12 takes it, with or withou
   for (const [version, isMarked] of [[6, false], [7, true]] as const) {
     const snapshot = smallSnapshot(smallRows, version);
     const machine = restored(snapshot);
-    assertEquals([machine.restoredSince, machine.placement.isMarked], [compactSince, isMarked]);
+    assertEquals([machine.restoredSince, machine.placement.isMarked], [firstVersions.isCompact, isMarked]);
     assertEquals(snapshotOf(machine), snapshot);
   }
   assertThrows(() => restored(smallSnapshot(smallRows, 8)), ShapeError, "format 8");
@@ -123,7 +123,7 @@ const layouts: Record<string, Record<string, number>> = {
 for (const [layout, thresholds] of Object.entries(layouts)) {
   slow.test(`compact snapshot: restores, checks and exports every kind of entry, with ${layout}`, async () => {
     using _thresholds = setThresholds(thresholds);
-    const { machine } = variedStore(compactSince);
+    const { machine } = variedStore(firstVersions.isCompact);
     const snapshot = snapshotOf(machine);
     const copy = restored(snapshot);
     assertEquals([entriesOf(copy), copy.statistics()], [entriesOf(machine), machine.statistics()]);
@@ -134,13 +134,13 @@ for (const [layout, thresholds] of Object.entries(layouts)) {
     const old = snapshotOf(variedStore(legacy).machine);
     assertEquals(await exported(snapshot), await exported(old));
     const converted = restored(old);
-    converted.usesVersion(compactSince);
+    converted.usesVersion(firstVersions.isCompact);
     assertEquals(snapshotOf(converted), snapshot);
   });
 }
 
 slow.test("compact snapshot: is no larger than the charge, also of index entries with long prefixes and ids", () => {
-  const driver = new Driver(compactSince);
+  const driver = new Driver(firstVersions.isCompact);
   driver.apply({ kind: "keepVersions", above: 2 ** 40 });
   for (let at = 0; at < 1_000; at++) {
     const id = `${at}`.padEnd(200, "я");
@@ -154,7 +154,7 @@ slow.test("compact snapshot: an export for a client is the same at every version
   const all = { kind: "range", prefix: "", from: "", to: null, cursor: null, limit: 1 } as const;
   const excerptAt = (version: number) =>
     joined(copied(variedStore(version).machine.excerpt({ ...all, reverse: false, keysOnly: false })!));
-  assertEquals(excerptAt(compactSince), excerptAt(legacy));
+  assertEquals(excerptAt(firstVersions.isCompact), excerptAt(legacy));
 });
 
 for (const [layout, thresholds] of Object.entries(layouts)) {
@@ -165,7 +165,7 @@ for (const [layout, thresholds] of Object.entries(layouts)) {
     const unread = driver.machine.snapshot();
     const begun = Iterator.from(driver.machine.snapshot());
     const start = [begun.next().value!.slice(), begun.next().value!.slice()];
-    driver.switchTo(compactSince);
+    driver.switchTo(firstVersions.isCompact);
     driver.run(put("long/é", "new"), { kind: "append", key: "appended/9", value: "more" }, put("users/id a", {}));
     assertEquals(joined(copied(unread)), expected);
     assertEquals(joined([...start, ...copied(begun)]), expected);
@@ -174,13 +174,13 @@ for (const [layout, thresholds] of Object.entries(layouts)) {
 
 Deno.test("compact snapshot: is not written with a value that has changed in memory", () => {
   for (const key of ["key", "keys", "c@i/t/x/ия"]) {
-    const { machine, store } = smallStore(compactSince);
+    const { machine, store } = smallStore(firstVersions.isCompact);
     flipBits(store, key);
     assertThrows(() => snapshotOf(machine), CorruptStateError, key);
   }
 });
 
-for (const version of [legacy, compactSince]) {
+for (const version of [legacy, firstVersions.isCompact]) {
   Deno.test(`a lenient restore finds a wrong value of version ${version}, and remembers it after the switch`, () => {
     const snapshot = snapshotOf(smallStore(version).machine);
     const offset = new TextDecoder("latin1").decode(snapshot).indexOf("other");
@@ -189,7 +189,7 @@ for (const version of [legacy, compactSince]) {
       assertThrows(() => restored(wrong), WrongContentsError);
       const lenient = new LenientRestore();
       const machine = restored(wrong, undefined, { lenient: () => lenient });
-      machine.usesVersion(compactSince);
+      machine.usesVersion(firstVersions.isCompact);
       machine.apply({ kind: "append", key: "c@i/t/x/ия", value: "!" }, { sequence: 7, clusterTimeMs: 2 });
       assertEquals([lenient.doubts()?.keys, lenient.doubts()?.mayBeMore], [["c@i/t/x/ия"], false]);
       lenient.acceptValues();

@@ -3,7 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { WriteStep } from "../../../kv/operations/steps.ts";
 import { isExpiryMark } from "../../../kv/values.ts";
-import { exactExpirySince } from "../../../kv/version.ts";
+import { firstVersions } from "../../../kv/legacy/versions.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 
 const key = "k";
@@ -49,7 +49,7 @@ function marksOf(version: number, write: Operation, elapsedMs: number, removal: 
 
 for (const [name, removal] of Object.entries(removals)) {
   Deno.test(`expiry reports: ${name}`, () => {
-    for (const version of [exactExpirySince - 1, exactExpirySince]) {
+    for (const version of [firstVersions.hidesExpiredKeys - 1, firstVersions.hidesExpiredKeys]) {
       assertEquals(marksOf(version, put, ttlMs, removal), [false]);
       for (const [lifetime, write] of Object.entries(puts)) {
         const marks = [ttlMs - 1, ttlMs].map((elapsedMs) => marksOf(version, write, elapsedMs, removal));

@@ -7,7 +7,7 @@ import { kvProtocol } from "../../../kv/protocol.ts";
 import { quotaFor, QuotaPolicy } from "../../../kv/server/quota.ts";
 import { groupCommandCodec } from "../../../kv/shards/commands.ts";
 import { fitsAllowance } from "../../../kv/state/memory.ts";
-import { compactSince } from "../../../kv/version.ts";
+import { firstVersions } from "../../../kv/legacy/versions.ts";
 import { pretendV8Flags } from "../../support/pretended_flags.ts";
 import { simulate } from "../../support/simulate.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
@@ -26,11 +26,11 @@ function machineOf(totalBytes: number) {
 
 Deno.test("large quota: the default does not rise before the switch", () => {
   using _machine = machineOf(1920 * mebibyte);
-  const node = { version: compactSince, clusterVersion: compactSince - 1 };
+  const node = { version: firstVersions.isCompact, clusterVersion: firstVersions.isCompact - 1 };
   const state = { quotaBytes: 512 * mebibyte, storeBytes: 100, countsMemory: true, isFirstTerm: false };
   const policy = new QuotaPolicy({}, { node }, () => state);
   assertEquals([policy.isReached, policy.next() / mebibyte], [true, 512]);
-  node.clusterVersion = compactSince;
+  node.clusterVersion = firstVersions.isCompact;
   assertEquals([policy.isReached, policy.next() / mebibyte], [false, 768]);
 });
 
@@ -44,11 +44,11 @@ Deno.test("large quota: the commands that set it need cluster version 12", () =>
     kvProtocol.sinceOf({ kind: "setQuota", bytes }),
     groupCommandCodec.sinceOf({ kind: "open", term: 1, quotaBytes: bytes }),
   ]);
-  assertEquals(versions, [[0, 0], [compactSince, compactSince]]);
+  assertEquals(versions, [[0, 0], [firstVersions.isCompact, firstVersions.isCompact]]);
 });
 
 Deno.test("large quota: the allowance of locks stops growing at 2 GiB", () => {
-  const cluster = { clusterVersion: () => compactSince, quotaBytes: () => maxQuotaBytes };
+  const cluster = { clusterVersion: () => firstVersions.isCompact, quotaBytes: () => maxQuotaBytes };
   assertEquals([0, 1].map((added) => fitsAllowance("locks", 256 * mebibyte, added, cluster)), [true, false]);
 });
 
@@ -61,7 +61,7 @@ Deno.test("large quota: it waits for the switch, says so, and survives a snapsho
     });
   return simulate({ start, limitMs: 300_000 }, async (cluster) => {
     const allHave = (bytes) => () => cluster.ids.every((id) => cluster.server(id).status().quotaBytes === bytes);
-    await cluster.startAll({ version: compactSince - 1, quotaBytes: gibibyte });
+    await cluster.startAll({ version: firstVersions.isCompact - 1, quotaBytes: gibibyte });
     await cluster.client().put("k", "v");
     await cluster.until("the first quota", allHave(gibibyte));
     await cluster.stopAll();

@@ -15,7 +15,8 @@ import {
   restoredSequence,
   supersedes,
 } from "../../../kv/shards/store_identity.ts";
-import { currentVersion, scopedIdsSince } from "../../../raft/core/version.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
+import { firstVersions } from "../../../raft/legacy/versions.ts";
 import { maxCounter } from "../../../raft/common/encoding/fields.ts";
 import { realClock, realRandom } from "../../../raft/common/ports/clock.ts";
 import { configuration } from "./some_groups.ts";
@@ -90,7 +91,7 @@ Deno.test("sequence numbers: new shards start at a time-based number only if the
       const command = groupCommandCodec.decode(
         groupCommandCodec.encode({ kind: "configure", configuration: next, isScoped }),
       );
-      assertEquals(groupCommandCodec.sinceOf?.(command), isScoped ? scopedIdsSince : 0);
+      assertEquals(groupCommandCodec.sinceOf?.(command), isScoped ? firstVersions.startsByClock : 0);
       machine.apply(command, { index, term: 1, clusterTimeMs: nowMs });
     }
     assertEquals(machine.state.serving.get(1)?.sequence, isScoped ? firstShardSequence(2, nowMs, currentVersion) : 0);

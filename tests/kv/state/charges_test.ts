@@ -5,7 +5,7 @@ import { owned } from "../../../kv/state/entry.ts";
 import { entryOf, withVersion } from "../../../kv/state/new_entry.ts";
 import { Store } from "../../../kv/state/store.ts";
 import type { Value } from "../../../kv/values.ts";
-import { compactSince } from "../../../kv/version.ts";
+import { firstVersions } from "../../../kv/legacy/versions.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { received } from "../../support/operations.ts";
 import { setThresholds } from "../../support/thresholds.ts";
@@ -125,7 +125,7 @@ Deno.test("charges: after any history, the totals equal a recomputation, and the
       "kvStems.maxCachedStems": 3,
     });
     const random = new SeededRandom(seed);
-    const machines = [machineAt(compactSince - 1), machineAt(compactSince)];
+    const machines = [machineAt(firstVersions.isCompact - 1), machineAt(firstVersions.isCompact)];
     const totalsOf = (store: Store) => [store.bytes, store.hash()];
     for (let sequence = 2; sequence < 400; sequence++) {
       const operation = drawVariedWrite(random);
@@ -141,19 +141,19 @@ Deno.test("charges: after any history, the totals equal a recomputation, and the
       assertLessOrEqual(compact.bytes, legacy.bytes);
       for (const store of [legacy, compact]) assertEquals(totalsOf(store), totalsOf(rebuilt(store)));
     }
-    machines[0].usesVersion(compactSince);
+    machines[0].usesVersion(firstVersions.isCompact);
     assertEquals(totalsOf(machines[0].state.store), totalsOf(machines[1].state.store));
   }
 });
 
 Deno.test("switch: a snapshot that began before it stays a legacy one", () => {
   using _ = setThresholds({ "kvEntry.smallStoreKeys": 0, "kvPackedMap.leafSize": 4 });
-  const machine = machineAt(compactSince - 1);
+  const machine = machineAt(firstVersions.isCompact - 1);
   const random = new SeededRandom(1);
   for (let at = 2; at < 100; at++) machine.apply(drawVariedWrite(random), { sequence: at, clusterTimeMs: at });
   const before = machine.statistics();
   const slices = machine.snapshot();
-  machine.usesVersion(compactSince);
+  machine.usesVersion(firstVersions.isCompact);
   assertNotEquals(machine.statistics().hash, before.hash);
   const copy = new KvMachine();
   restore(copy, slices);
@@ -164,7 +164,10 @@ Deno.test("switch: a store that still counts encoded bytes then counts memory, a
   const machine = new KvMachine();
   machine.apply({ kind: "put", key: "k", value: "v" }, { sequence: 1, clusterTimeMs: 1 });
   const { store } = machine.state;
-  assertEquals([machine.usesVersion(compactSince - 1), store.bytes, store.countsMemory], [false, 146, false]);
-  assertEquals([machine.usesVersion(compactSince), store.bytes, store.countsMemory], [true, 50, true]);
-  assert(!machine.usesVersion(compactSince) && !new KvMachine().usesVersion(compactSince));
+  assertEquals(
+    [machine.usesVersion(firstVersions.isCompact - 1), store.bytes, store.countsMemory],
+    [false, 146, false],
+  );
+  assertEquals([machine.usesVersion(firstVersions.isCompact), store.bytes, store.countsMemory], [true, 50, true]);
+  assert(!machine.usesVersion(firstVersions.isCompact) && !new KvMachine().usesVersion(firstVersions.isCompact));
 });

@@ -18,7 +18,7 @@ import {
 } from "../../../kv/state/entry.ts";
 import { measure } from "../../../kv/state/encoded_value.ts";
 import { entryCodec } from "../../../kv/state/entry_codec.ts";
-import { legacyOf } from "../../../kv/state/legacy_measure.ts";
+import { legacyOf } from "../../../kv/legacy/measure.ts";
 import { Store } from "../../../kv/state/store.ts";
 import { Slab } from "../../../kv/state/packed/slab.ts";
 import type { Value } from "../../../kv/values.ts";

@@ -1,6 +1,5 @@
 /** Tests that readiness and warnings follow what a node is doing now, on simulated machines. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { countMemorySince } from "../../../kv/version.ts";
 import { MembersClient, type NodeEvent } from "../../../mod.ts";
 import type { NodeContext } from "../../../raft/node/contracts/context.ts";
 import { LeaderContact } from "../../../raft/node/leadership/leader_contact.ts";
@@ -115,7 +114,7 @@ slow.test("readiness: a store above its quota is ready but degraded, and its war
   const release = await importOldestPeer();
   await simulate({ ...defaults, size: 1, quotaBytes: 2 ** 20 }, async (cluster) => {
     await cluster.stop("n1");
-    await cluster.start("n1", { release, version: countMemorySince - 1, dataDir: "/old" });
+    await cluster.start("n1", { release, version: 6, dataDir: "/old" });
     // The size of this value doubles when the quota begins to count memory.
     await new release.Clerk(cluster.addresses, cluster.platform()).put("wide", "€".padEnd(600_000, "x"));
     await cluster.stop("n1");

@@ -9,7 +9,6 @@ import type { Operation } from "../../../kv/operations/mod.ts";
 import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import type { Message } from "../../../raft/core/message.ts";
 import type { Configuration, Entry } from "../../../raft/core/types.ts";
-import { nonVotersSince } from "../../../raft/core/version.ts";
 import { TestCluster } from "../../raft/core/cluster.ts";
 import { appendFrom } from "../../raft/core/single.ts";
 import { CommittedLog } from "../checks/committed_log.ts";
@@ -251,7 +250,7 @@ Deno.test("non-voters: reports a mark that is misplaced, or that changes without
   const { view, check } = scene();
   const node = view("a");
   const withLearner = (learner: string, nonVoters: readonly string[]): Configuration => (
-    { ...simpleConfiguration(["a", "b"], [learner]), nonVoters, version: nonVotersSince }
+    { ...simpleConfiguration(["a", "b"], [learner]), nonVoters, version: 10 }
   );
   const problemOf = (before: Configuration, configuration: Configuration): string => {
     node.state.log.configurationAt = () => before;
@@ -268,7 +267,7 @@ Deno.test("non-voters: reports a mark that is misplaced, or that changes without
   assertMatch(problemOf(withLearner("requested", []), withLearner("requested", ["requested"])), /is demoted/);
   assertMatch(problemOf(none, withLearner("d", ["b"])), /b is not a learner/);
   assertMatch(problemOf(none, withLearner("b#2", ["b#2"])), /b is a non-voter, and also votes/);
-  assertMatch(problemOf(marked, { ...marked, version: nonVotersSince - 1 }), /at cluster version 9/);
+  assertMatch(problemOf(marked, { ...marked, version: 9 }), /at cluster version 9/);
 });
 
 Deno.test("candidate-is-voter: reports a non-member that campaigns", () => {

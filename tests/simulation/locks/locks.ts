@@ -13,7 +13,7 @@
  */
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { KvServer } from "../../../kv/mod.ts";
-import { keepVersionsSince, lockQueuesSince } from "../../../kv/version.ts";
+import { firstVersions } from "../../../kv/legacy/versions.ts";
 import { firstVersion, minWireVersion } from "../../../raft/core/version.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
@@ -32,7 +32,7 @@ const programs = ["p1", "p2", "p3", "p4", "poller"];
 const faultCount = 10;
 
 /** The cluster versions at which an upgrade begins. They need different migrations. */
-const oldVersions = [firstVersion, keepVersionsSince - 1, lockQueuesSince - 1];
+const oldVersions = [firstVersion, 5, firstVersions.hasLockQueues - 1];
 
 /**
  * How long it may take on a healthy cluster until the next waiter has the lock, in milliseconds. A waiter with a long

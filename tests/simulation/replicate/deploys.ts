@@ -17,7 +17,7 @@
  *
  * @module
  */
-import { systemAreaSince } from "../../../raft/core/version.ts";
+import { firstVersions } from "../../../raft/legacy/versions.ts";
 import { connect, type Connected, type ConnectOptions } from "../../../raft/replicate/connect.ts";
 import { CallError } from "../../../raft/rsm/service/client/contracts/call_error.ts";
 import { CommandError } from "../../../raft/replicate/program/calls.ts";
@@ -219,7 +219,7 @@ class DeploysScenario implements Scenario {
     });
     const started: Promise<App> = this.#cluster.start(id, {
       program,
-      ...release !== null && { release, version: systemAreaSince - 1 },
+      ...release !== null && { release, version: firstVersions.hasSystemArea - 1 },
     });
     await started;
   }

@@ -1,7 +1,7 @@
 /** Which prefixes delete a queue. */
 import { assertEquals } from "@std/assert";
 import { collection } from "../../../../kv/collections/mod.ts";
-import { keepQueuesSince } from "../../../../kv/version.ts";
+import { firstVersions } from "../../../../kv/legacy/versions.ts";
 import { Replica } from "../../replica.ts";
 import { fail, never, numbers, test, testBoth } from "./world.ts";
 
@@ -54,14 +54,14 @@ const queueKeys = {
 Deno.test("queue: any of its keys is kept, but not one that only lies in such a folder, nor in an old log", () => {
   const deleted = (replica: Replica) => replica.run({ kind: "deletePrefix", prefix: "q/", limit: 10 });
   for (const [key, value] of Object.entries(queueKeys)) {
-    assertEquals(deleted(replicaWith(keepQueuesSince, { [key]: value })), 0, key);
-    assertEquals(deleted(replicaWith(keepQueuesSince, { [key]: "a package" })), 1, key);
-    assertEquals(deleted(replicaWith(keepQueuesSince - 1, { [key]: value })), 1, key);
+    assertEquals(deleted(replicaWith(firstVersions.keepsQueues, { [key]: value })), 0, key);
+    assertEquals(deleted(replicaWith(firstVersions.keepsQueues, { [key]: "a package" })), 1, key);
+    assertEquals(deleted(replicaWith(firstVersions.keepsQueues - 1, { [key]: value })), 1, key);
   }
 });
 
 Deno.test("queue: its keys take no place in a batch of deletePrefix", () => {
-  const replica = replicaWith(keepQueuesSince, { ...queueKeys, "q/7": "", "q/a": "", "q/b": "" });
+  const replica = replicaWith(firstVersions.keepsQueues, { ...queueKeys, "q/7": "", "q/a": "", "q/b": "" });
   assertEquals(numbers(2).map(() => replica.run({ kind: "deletePrefix", prefix: "q/", limit: 2 })), [2, 1]);
   assertEquals(replica.keys, Object.keys(queueKeys));
 });

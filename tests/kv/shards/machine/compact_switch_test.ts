@@ -1,6 +1,6 @@
 /** How a group switches its shards to the charges of cluster version 12. */
 import { assertEquals } from "@std/assert";
-import { compactSince } from "../../../../kv/version.ts";
+import { firstVersions } from "../../../../kv/legacy/versions.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import { configuration, configureAll, Group, transfer } from "../some_groups.ts";
 
@@ -11,7 +11,7 @@ const compactCharge = 1 + 1_002 + 48;
 function groupsBeforeSwitch(): readonly [Group, Group] {
   const groups = [new Group(1), new Group(2)] as const;
   for (const group of groups) {
-    group.machine.usesVersion(compactSince - 1, 0);
+    group.machine.usesVersion(firstVersions.isCompact - 1, 0);
     group.run({ kind: "countMemory" });
   }
   configureAll(groups, firstConfiguration(3), configuration(1, 1, 1, 1));
@@ -25,10 +25,10 @@ Deno.test("group switch: served shards become compact, a copy does not, and a re
   const [one] = groupsBeforeSwitch();
   const copy = one.chunks(2, 2, 2, 100);
   assertEquals(one.machine.stateBytes, 3 * legacyCharge);
-  assertEquals([0, 1].map(() => one.machine.usesVersion(compactSince, 0)), [true, false]);
+  assertEquals([0, 1].map(() => one.machine.usesVersion(firstVersions.isCompact, 0)), [true, false]);
   const restored = new Group(1);
   await restored.machine.restore(ReadableStream.from(one.bytes()));
-  restored.machine.usesVersion(compactSince, 0);
+  restored.machine.usesVersion(firstVersions.isCompact, 0);
   for (const group of [one, restored]) {
     assertEquals(group.machine.stateBytes, 2 * compactCharge + legacyCharge);
     assertEquals([group.chunks(2, 2, 2, 100), group.machine.digest()], [copy, one.machine.digest()]);
@@ -38,7 +38,7 @@ Deno.test("group switch: served shards become compact, a copy does not, and a re
 Deno.test("group switch: an arriving shard becomes compact, also if it is passed on at once", () => {
   for (const isPassedOn of [false, true]) {
     const [one, two] = groupsBeforeSwitch();
-    two.machine.usesVersion(compactSince, 0);
+    two.machine.usesVersion(firstVersions.isCompact, 0);
     if (isPassedOn) configureAll([one, two], configuration(3, 1, 1, 3));
     transfer(one, two, 2, 2);
     assertEquals([two.machine.stateBytes, two.machine.state.frozen.size], [compactCharge, Number(isPassedOn)]);
@@ -47,6 +47,6 @@ Deno.test("group switch: an arriving shard becomes compact, also if it is passed
 
 Deno.test("group switch: a group that still counts encoded bytes then counts memory", () => {
   const { machine } = new Group(1);
-  machine.usesVersion(compactSince, 0);
+  machine.usesVersion(firstVersions.isCompact, 0);
   assertEquals(machine.quotaState.countsMemory, true);
 });

@@ -1,6 +1,6 @@
 /** Shards move between groups before and after their switch to cluster version 12. */
 import { assertEquals } from "@std/assert";
-import { compactSince } from "../../../../kv/version.ts";
+import { firstVersions } from "../../../../kv/legacy/versions.ts";
 import { slow } from "../../../support/slow.ts";
 import { until } from "../../../support/until.ts";
 import { inWorld, numberOf } from "../in_world.ts";
@@ -13,7 +13,11 @@ const values = new Map<string, string | Uint8Array>([
 ]);
 
 slow.test("shards: a shard stays whole in moves from version 11 to 12, and is served while it cannot move back", () => {
-  const versions = new Map([[1, compactSince - 1], [2, compactSince], [3, compactSince - 1]]);
+  const versions = new Map([
+    [1, firstVersions.isCompact - 1],
+    [2, firstVersions.isCompact],
+    [3, firstVersions.isCompact - 1],
+  ]);
   const versionOf = (group: number): number => versions.get(group)!;
   const options = { groups: [1, 2, 3], servers: 1, shardCount: 1, chunkBytes: 500, upgradeAfterMs: 0, versionOf };
   return inWorld(options, async (world, { clock }) => {
@@ -44,9 +48,9 @@ slow.test("shards: a shard stays whole in moves from version 11 to 12, and is se
     await moveTo(2);
     assertEquals((await controller.move(0, 1)).kind, "silentReceiver");
     await check();
-    versions.set(1, compactSince);
+    versions.set(1, firstVersions.isCompact);
     restart(1);
-    await until("the switch", () => statusOf(1)?.clusterVersion === compactSince, { clock });
+    await until("the switch", () => statusOf(1)?.clusterVersion === firstVersions.isCompact, { clock });
     await moveTo(1);
     await moveTo(2);
   });

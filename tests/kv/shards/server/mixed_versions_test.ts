@@ -5,7 +5,7 @@ import { oldReceiverText } from "../../../../kv/shards/reports.ts";
 import { MembersClient } from "../../../../mod.ts";
 import { currentVersion, minWireVersion } from "../../../../raft/core/version.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
-import { compactSince } from "../../../../kv/version.ts";
+import { firstVersions } from "../../../../kv/legacy/versions.ts";
 import { importOldestPeer } from "../../../support/oldest_peer.ts";
 import type { ShardedWorld } from "../../../support/sharded_world.ts";
 import { slow } from "../../../support/slow.ts";
@@ -82,7 +82,7 @@ for (const upgradeAfterMs of [undefined, Infinity]) {
       world.turnOn(2);
       if (upgradeAfterMs === Infinity) {
         const { clock } = simulation;
-        const report = oldReceiverText(minWireVersion, compactSince);
+        const report = oldReceiverText(minWireVersion, firstVersions.isCompact);
         await until("the report", () => world.server("g2-1")?.groupStatus().problem === report, { clock });
         await simulation.sleep(5_000);
         const reads = await Promise.allSettled(keys.map((key) => clerk.get(key, { timeoutMs: 1_000 })));

@@ -10,7 +10,7 @@ import type { Operation } from "../../../../kv/operations/mod.ts";
 import type { WriteStep } from "../../../../kv/operations/steps.ts";
 import { type Definition, encodeValue, specOf } from "../../../../kv/state/collections/index_keys.ts";
 import { isDerived } from "../../../../kv/state/collections/internal_keys.ts";
-import { foreignKeysSince } from "../../../../kv/version.ts";
+import { firstVersions } from "../../../../kv/legacy/versions.ts";
 import { parseRefusal } from "../../../../kv/state/collections/refusals.ts";
 import type { Outcome } from "../../../../kv/state/store.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
@@ -252,7 +252,7 @@ export function runModel(seed: number, commands: number, seen = new Map<string, 
   const indexes = driver.catalog("c")?.indexes;
   assert(indexes?.every(({ kept, failure }) => kept || failure) ?? true, `seed ${seed}: a build is unfinished`);
   for (const key of indexes === undefined ? [] : driver.keys("c@i/")) {
-    if (version >= foreignKeysSince && !isDerived(key, driver.store.read(key).value)) continue;
+    if (version >= firstVersions.sparesForeignKeys && !isDerived(key, driver.store.read(key).value)) continue;
     assert(indexes?.some(({ tag }) => key.startsWith(`c@i/${tag}/`)), `seed ${seed}: ${key} is left over`);
   }
   checkQueries(driver, random);

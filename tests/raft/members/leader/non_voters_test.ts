@@ -9,7 +9,6 @@ import {
   simpleConfiguration,
 } from "../../../../raft/core/configuration.ts";
 import type { Configuration } from "../../../../raft/core/types.ts";
-import { nonVotersSince } from "../../../../raft/core/version.ts";
 import { changedMembership, type LeaderView, nextMembership } from "../../../../raft/members/leader/next_membership.ts";
 import type { MemberAction } from "../../../../raft/members/shared/protocol.ts";
 
@@ -17,14 +16,14 @@ const configuration = simpleConfiguration(["n1#a", "n2#b"], ["r1#c"], {
   nonVoters: ["r1#c"],
   addresses: new Map([["n1#a", "A"], ["n2#b", "B"], ["r1#c", "C"]]),
   formerAddresses: [],
-  version: nonVotersSince,
+  version: 10,
 });
 
 const view: LeaderView = {
   self: "n1#a",
   configuration,
   isHeard: () => true,
-  versionOf: () => nonVotersSince,
+  versionOf: () => 10,
   hasCaughtUp: () => true,
   newcomerInPlaceOf: () => null,
   confirmedAddress: () => null,

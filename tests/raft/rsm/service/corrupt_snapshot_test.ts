@@ -1,7 +1,7 @@
 /** Session snapshots that are truncated or cannot be repaired. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
-import { repairSessions } from "../../../../raft/replicate/speculation/legacy_session_repair.ts";
+import { repairSessions } from "../../../../raft/replicate/legacy/session_repair.ts";
 import { asRestoredBackup, headFrame } from "../../../../raft/rsm/service/session_snapshot.ts";
 import { SessionTable } from "../../../../raft/rsm/service/session_table.ts";
 import { TokenTable } from "../../../../raft/rsm/service/tokens.ts";

@@ -1,6 +1,6 @@
 /** The memory of sessions: clients release it, and from cluster version 8 on the quota limits it. */
 import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
-import { busySessionsSince, sessionLimitsSince } from "../../../../raft/core/version.ts";
+import { firstVersions } from "../../../../raft/legacy/versions.ts";
 import { Sessions } from "../../../../raft/rsm/service/server/sessions.ts";
 import { closingSerial, sessionMemoryFor } from "../../../../raft/rsm/service/session_table.ts";
 import { SeededRandom, Simulation } from "../../../../raft/testing/mod.ts";
@@ -35,7 +35,7 @@ function send(
 }
 
 Deno.test("sessions: closing removes a session from version 8 on, and only its results before; no command runs again", () => {
-  for (const [version, size] of [[sessionLimitsSince - 1, 1], [sessionLimitsSince, 0]] as const) {
+  for (const [version, size] of [[firstVersions.limitsSessions - 1, 1], [firstVersions.limitsSessions, 0]] as const) {
     const machine = machineOf(version);
     const session = open(machine);
     const { sessionBytes } = machine;
@@ -51,9 +51,12 @@ slow.test("sessions: the quota limits their memory from version 8 on, and a rest
   using _small = setThresholds({ "sessions.minBytes": 1 });
   const quotaBytes = 400_000;
   const random = new SeededRandom(1);
-  const [old, machine] = [machineOf(sessionLimitsSince - 1, quotaBytes), machineOf(sessionLimitsSince, quotaBytes)];
+  const [old, machine] = [
+    machineOf(firstVersions.limitsSessions - 1, quotaBytes),
+    machineOf(firstVersions.limitsSessions, quotaBytes),
+  ];
   for (let job = 0; job < 40; job++) {
-    const restored = machineOf(sessionLimitsSince, quotaBytes);
+    const restored = machineOf(firstVersions.limitsSessions, quotaBytes);
     const restoring = restored.restoring();
     for (const slice of machine.slices()) restoring.push(slice);
     restoring.end();
@@ -73,7 +76,7 @@ slow.test("sessions: the quota limits their memory from version 8 on, and a rest
 });
 
 Deno.test("sessions: from version 8 on, idle sessions expire a limited number at a time", () => {
-  const sizes = [sessionLimitsSince - 1, sessionLimitsSince].map((version) => {
+  const sizes = [firstVersions.limitsSessions - 1, firstVersions.limitsSessions].map((version) => {
     const machine = machineOf(version);
     for (let n = 0; n < 2_000; n++) open(machine);
     return [1, 2].map(() => (open(machine, 2 * 3_600_000), machine.size));
@@ -107,16 +110,16 @@ Deno.test("sessions: from version 9 on, busy sessions keep their results up to f
     return machine.size === 3;
   };
   // A result takes 32 bytes.
-  assert(survives(busySessionsSince, 1_200, 30_000));
-  assert(survives(busySessionsSince, 200, 30_001));
-  assert(!survives(busySessionsSince, 1_200, 30_001));
-  assert(!survives(busySessionsSince, 1_300, 0));
-  assert(!survives(busySessionsSince - 1, 1_200, 0));
+  assert(survives(firstVersions.sparesBusySessions, 1_200, 30_000));
+  assert(survives(firstVersions.sparesBusySessions, 200, 30_001));
+  assert(!survives(firstVersions.sparesBusySessions, 1_200, 30_001));
+  assert(!survives(firstVersions.sparesBusySessions, 1_300, 0));
+  assert(!survives(firstVersions.sparesBusySessions - 1, 1_200, 0));
 });
 
 Deno.test("sessions: a busy session leaves the idle ones their share", () => {
   using _small = setThresholds({ "sessions.minBytes": 16_000 });
-  const machine = machineOf(busySessionsSince, 0);
+  const machine = machineOf(firstVersions.sparesBusySessions, 0);
   for (let n = 0; n < 20; n++) open(machine);
   send(machine, machine.sequence, 1, 1, 1_000, 60_000);
   open(machine, 60_000);
@@ -126,10 +129,10 @@ Deno.test("sessions: a busy session leaves the idle ones their share", () => {
 Deno.test("sessions: a restored replica agrees on which sessions are busy", () => {
   using _small = setThresholds({ "sessions.minBytes": 16_000 });
   const random = new SeededRandom(1);
-  const machine = machineOf(busySessionsSince, 0);
+  const machine = machineOf(firstVersions.sparesBusySessions, 0);
   const ids = [open(machine)];
   for (let step = 0, nowMs = 0; step < 200; step++, nowMs += random.pick([0, 0, 5_000, 31_000])) {
-    const restored = machineOf(busySessionsSince, 0);
+    const restored = machineOf(firstVersions.sparesBusySessions, 0);
     const restoring = restored.restoring();
     for (const slice of machine.slices()) restoring.push(slice);
     restoring.end();

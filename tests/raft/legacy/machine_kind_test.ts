@@ -1,7 +1,7 @@
 /** A directory without a recorded kind is recognized by its first command, which may be any command. */
 import { assertEquals } from "@std/assert";
 import type { Entry } from "../../../raft/core/types.ts";
-import { kindsOfEntry } from "../../../raft/server/legacy_machine_kind.ts";
+import { kindsOfEntry } from "../../../raft/legacy/machine_kind.ts";
 import { type CborValue, encodeCbor } from "../../../raft/common/encoding/cbor.ts";
 
 Deno.test("the commands of a store and of a program are told apart, also those without arguments", () => {

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { ArrayHandler, type Method } from "./array_proxy.ts";
-import type { Properties } from "./container.ts";
-import type { Place } from "./copy.ts";
-import { arrayPlaceholder, MapHandler, ObjectHandler, objectPlaceholder, SetHandler } from "./proxies.ts";
-import type { Transaction } from "./transaction.ts";
+import { ArrayHandler, type Method } from "../state/array_proxy.ts";
+import type { Properties } from "../state/container.ts";
+import type { Place } from "../state/copy.ts";
+import { arrayPlaceholder, MapHandler, ObjectHandler, objectPlaceholder, SetHandler } from "../state/proxies.ts";
+import type { Transaction } from "../state/transaction.ts";
 
 /** Like `createProxy`, for a transaction of the kind "oldCommand". A Map or Set gets a plain proxy, not a view. */
 export function createLegacyProxy(transaction: Transaction, target: object, place: Place): object {

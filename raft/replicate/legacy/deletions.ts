@@ -7,8 +7,8 @@
  *
  * @module
  */
-import { systemAreaSince } from "../core/version.ts";
-import type { Program, Stored } from "./program/program.ts";
+import { firstVersions, rulesOf } from "../../legacy/versions.ts";
+import type { Program, Stored } from "../program/program.ts";
 
 /** Follows the applied log, to know whether the state may have deletions without a record. */
 export class UnrecordedDeletions<State extends object> {
@@ -27,11 +27,11 @@ export class UnrecordedDeletions<State extends object> {
 
   /** A configuration was applied. */
   usesVersion(clusterVersion: number): void {
-    this.#isOldVersion = clusterVersion < systemAreaSince;
+    this.#isOldVersion = !rulesOf(clusterVersion).hasSystemArea;
     if (this.#isOldVersion && this.#program.version === 0) this.#mayExist = true;
   }
 
-  /** A leader's changes were applied. From `systemAreaSince` on, they record every absent field. */
+  /** A leader's changes were applied. With a system area, they record every absent field. */
   changesApplied(): void {
     if (!this.#isOldVersion) this.#mayExist = false;
   }
@@ -55,7 +55,7 @@ export class UnrecordedDeletions<State extends object> {
         `The stored state lacks the field ${
           JSON.stringify(field)
         } of state(). It is not filled in, because a command ` +
-          `may have deleted it before cluster version ${systemAreaSince}. If the field is new, assign it in migrate()`,
+          `may have deleted it before cluster version ${firstVersions.hasSystemArea}. If the field is new, assign it in migrate()`,
       );
     }
   }

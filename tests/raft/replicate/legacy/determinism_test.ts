@@ -1,8 +1,8 @@
 import { assert, assertEquals, assertInstanceOf, assertThrows } from "@std/assert";
-import { deterministic, randomFrom } from "../../../raft/replicate/legacy_determinism.ts";
-import { PlainState } from "../../../raft/replicate/state/state.ts";
-import { StateError } from "../../../raft/replicate/state/copy.ts";
-import { lowerGuard, raiseGuard, RealWorldError } from "../../../raft/testing/simulation.ts";
+import { deterministic, randomFrom } from "../../../../raft/replicate/legacy/determinism.ts";
+import { PlainState } from "../../../../raft/replicate/state/state.ts";
+import { StateError } from "../../../../raft/replicate/state/copy.ts";
+import { lowerGuard, raiseGuard, RealWorldError } from "../../../../raft/testing/simulation.ts";
 
 const nondeterministicCalls: readonly (readonly [() => unknown, string])[] = [
   [() => Math.random(), "context.random()"],

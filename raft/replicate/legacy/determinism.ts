@@ -1,11 +1,11 @@
 /**
  * Makes the replay of the log entries of early 0.1 (cluster version 3) deterministic. Every replica runs their commands;
- * see `legacy_commands.ts`.
+ * see `legacy/commands.ts`.
  *
  * @module
  */
-import { StateError } from "./state/copy.ts";
-import { replicatedMessages } from "./state/replicated_messages.ts";
+import { StateError } from "../state/copy.ts";
+import { replicatedMessages } from "../state/replicated_messages.ts";
 
 // While such a command runs, nondeterministic functions are replaced with stubs. A stub throws an error that suggests
 // an alternative. All replicas therefore reject the command on its first call, instead of diverging later.

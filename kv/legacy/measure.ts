@@ -6,7 +6,7 @@
  */
 import { isAscii } from "node:buffer";
 import { continueHash, emptyHash, type Value } from "../values.ts";
-import { type BorrowedEntry, isBinary, type LegacyMeasure, storedOf, valueOf } from "./entry.ts";
+import { type BorrowedEntry, isBinary, type LegacyMeasure, storedOf, valueOf } from "../state/entry.ts";
 
 const empty: LegacyMeasure = { hash: emptyHash, length: 0 };
 

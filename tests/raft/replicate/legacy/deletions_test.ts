@@ -1,14 +1,14 @@
 /** A top-level field that a program deleted at a cluster version of release 0.1 stays deleted. */
 import { assert, assertEquals } from "@std/assert";
-import { minWireVersion } from "../../../raft/core/version.ts";
-import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
-import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
-import { PlainState } from "../../../raft/replicate/state/state.ts";
-import type { Simulation } from "../../../raft/testing/mod.ts";
-import { importOldestPeer } from "../../support/oldest_peer.ts";
-import { simulate } from "../../support/simulate.ts";
-import { slow } from "../../support/slow.ts";
-import { AppCluster } from "./app_cluster.ts";
+import { minWireVersion } from "../../../../raft/core/version.ts";
+import { CborWriter } from "../../../../raft/common/encoding/cbor_writer.ts";
+import { ObjectMachine } from "../../../../raft/replicate/object_machine.ts";
+import { PlainState } from "../../../../raft/replicate/state/state.ts";
+import type { Simulation } from "../../../../raft/testing/mod.ts";
+import { importOldestPeer } from "../../../support/oldest_peer.ts";
+import { simulate } from "../../../support/simulate.ts";
+import { slow } from "../../../support/slow.ts";
+import { AppCluster } from "../app_cluster.ts";
 
 type Shop = Record<string, unknown>;
 type Shops = AppCluster<Shop, typeof commands>;

@@ -6,21 +6,20 @@
  *
  * @module
  */
-import { systemAreaSince } from "../core/version.ts";
-import { ShapeError } from "../common/encoding/fields.ts";
-import type { CommandContext } from "../rsm/service/served_machine.ts";
-import { encodeResult, messageOf, type ObjectCommand, type ObjectResult } from "./program/object_protocol.ts";
-import type { Program } from "./program/program.ts";
-import { StateBrokenError, StateError } from "./state/copy.ts";
-import { replicatedMessages } from "./state/replicated_messages.ts";
-import { decodePlain } from "./state/codec.ts";
-import type { PlainState } from "./state/state.ts";
-import { deterministic, randomFrom } from "./legacy_determinism.ts";
+import { ShapeError } from "../../common/encoding/fields.ts";
+import type { CommandContext } from "../../rsm/service/served_machine.ts";
+import { encodeResult, messageOf, type ObjectCommand, type ObjectResult } from "../program/object_protocol.ts";
+import type { Program } from "../program/program.ts";
+import { StateBrokenError, StateError } from "../state/copy.ts";
+import { replicatedMessages } from "../state/replicated_messages.ts";
+import { decodePlain } from "../state/codec.ts";
+import type { PlainState } from "../state/state.ts";
+import { deterministic, randomFrom } from "./determinism.ts";
 
 /** The result of a command that such an entry cannot run. Never reword it. */
 const needsUpgrade = {
   kind: "wrong",
-  message: `The command uses context.after or context.cancel, which require cluster version ${systemAreaSince}`,
+  message: "The command uses context.after or context.cancel, which require cluster version 7",
   code: "clusterVersion",
 } as const satisfies ObjectResult;
 
