@@ -34,7 +34,7 @@ export interface MigrateOptions extends CallOptions {
   readonly onProgress?: ((progress: { done: number; total: number }) => unknown) | undefined;
 }
 
-type Position = { readonly after: string | null; readonly done: number };
+type MigrationProgress = { readonly after: string | null; readonly done: number };
 type Migration = { readonly handle: Handle; readonly key: string; change(old: Doc): unknown };
 
 const migrationsSuffix = "@migrations/";
@@ -54,7 +54,7 @@ export async function migrate(
   let total: number | undefined;
   for (let isOver = false; !isOver;) {
     const seen = new Set<number>();
-    let position: Position | null;
+    let position: MigrationProgress | null;
     try {
       let runs = 0;
       position = await runAttempts(new Call(clerk, limits, Infinity), async (tx) => {
@@ -81,16 +81,21 @@ export async function migrate(
   }
 }
 
-function positionOf(key: string, stored: Value | null): Position {
+function positionOf(key: string, stored: Value | null): MigrationProgress {
   if (stored === null) return { after: "", done: 0 };
   const position = isInternal(key, stored) ? parseObject(stored) : null;
-  if (position !== null) return position as Position;
+  if (position !== null) return position as MigrationProgress;
   const advice = "move or delete it, or give the migration another name";
   throw new ClerkError("reserved", `Cannot migrate: the key ${quote(key)} is in use; ${advice}`);
 }
 
 /** A record that stays as it is needs no comparison: a concurrent update is then as good as a later one. */
-async function migrateBatch(tx: Attempt, migration: Migration, saved: Position, size: number): Promise<Position> {
+async function migrateBatch(
+  tx: Attempt,
+  migration: Migration,
+  saved: MigrationProgress,
+  size: number,
+): Promise<MigrationProgress> {
   const { handle } = migration;
   const page = await find(tx.call, handle, idsAfter(saved.after as string, size));
   let position = saved;

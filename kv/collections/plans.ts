@@ -19,7 +19,7 @@ import { isRecord } from "../../raft/common/arguments.ts";
 import { describeNumber, integerProblem } from "../../raft/common/encoding/fields.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
-type Members = Readonly<Record<string, unknown>>;
+type GivenMembers = Readonly<Record<string, unknown>>;
 
 /** The kinds of the options that select records, which a call checks first. */
 export const selectionKinds = {
@@ -85,11 +85,11 @@ export function planOf(handle: Handle, query: GivenQuery, limit: number): Plan {
   if (prefixes.some((prefix) => isTooLong(prefix + from) || isTooLong(prefix + (to ?? "")))) {
     throw cannotQuery("a value is longer than any that an index can hold");
   }
-  const where = query.where ? conditionsOf(query.where as Members) : [];
+  const where = query.where ? conditionsOf(query.where as GivenMembers) : [];
   const select = selectionOf((query.select ?? null) as string[] | null);
   const reverse = query.reverse ?? false;
   const plan = { index: index.spec, prefixes, from, to, where, select, reverse, after: null, limit };
-  const whole = query.after ? { ...plan, after: positionOf(query.after as Members, plan, rest) } : plan;
+  const whole = query.after ? { ...plan, after: positionOf(query.after as GivenMembers, plan, rest) } : plan;
   const isSmall = prefixes.length === 1 && where.length === 0 && select === null;
   const problem = isSmall ? null : planSizeProblem(whole);
   if (problem !== null) throw cannotQuery(problem);
@@ -203,7 +203,7 @@ function selectionOf(names: readonly string[] | null): string[] | null {
 }
 
 /** Returns the position of the record `after`, in the order of `fields`. */
-function positionOf(after: Members, plan: Plan, fields: readonly string[]): Position | null {
+function positionOf(after: GivenMembers, plan: Plan, fields: readonly string[]): Position | null {
   const { id } = after;
   const problem = nameProblem("the id", id as string);
   if (problem !== null) throw cannotQuery(`after is no record: ${problem}`);

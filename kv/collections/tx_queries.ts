@@ -16,7 +16,7 @@ import { after, allIds, beginsWithTie, contains, entryKeyOf, mayRepeat, type Ran
 import type { Value } from "../client/mod.ts";
 import { maxPageKeys, maxTransactionOperations } from "../limits.ts";
 import { type JsonObject, parseObject } from "../state/collections/index_keys.ts";
-import { exceedsPage, pageBytesOf } from "../state/query/page_size.ts";
+import { jsonBytesOf, RecordPage } from "../state/query/page_size.ts";
 import { type Plan, type Position, PreparedPlan } from "../state/query/plan.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 
@@ -26,7 +26,7 @@ const thresholds = defineThresholds("collectionQuery", {
 });
 
 /** A record that the query selects. `version` is null for an own write. */
-interface Row {
+interface SelectedRow {
   readonly id: string;
   readonly position: Position;
   readonly value: Value;
@@ -49,7 +49,7 @@ export function queryInTx(tx: Attempt, handle: Handle, plan: Plan): Promise<Resu
   reading.catch(() => {});
   return tx.inTurn(async () => {
     const firstEntries = (await reading).flat();
-    const rows = new Rows(handle, plan, tx.writesIn(handle), ranges);
+    const rows = new SelectedRows(handle, plan, tx.writesIn(handle), ranges);
     rows.addStored(firstEntries);
     const { page, cursor } = await fillPage(rows, walks);
     for (const walk of walks) walk.guard(cursor);
@@ -75,7 +75,10 @@ function countInTx(tx: Attempt, handle: Handle, ranges: readonly Range[]): Promi
 }
 
 /** Reads on until no range can have a further record for the page. */
-async function fillPage(rows: Rows, walks: readonly Walk[]): Promise<{ page: Row[]; cursor: Position | null }> {
+async function fillPage(
+  rows: SelectedRows,
+  walks: readonly Walk[],
+): Promise<{ page: SelectedRow[]; cursor: Position | null }> {
   for (;;) {
     const { page, end } = rows.firstPage();
     const unfinished = walks.filter((walk) => !walk.isDone);
@@ -91,11 +94,11 @@ async function fillPage(rows: Rows, walks: readonly Walk[]): Promise<{ page: Row
 }
 
 /** The records that a query has selected so far. */
-class Rows {
+class SelectedRows {
   readonly #handle: Handle;
   readonly #prepared: PreparedPlan;
   readonly #writes: OwnWrites;
-  readonly #rows: Row[] = [];
+  readonly #rows: SelectedRow[] = [];
   /** The versions and ids that have been tested. */
   readonly #tested = new Set<string>();
 
@@ -122,22 +125,22 @@ class Rows {
   }
 
   /** `end` is the last position of a full page; null if it has space for more. A count takes all rows. */
-  firstPage(): { page: Row[]; end: Position | null } {
+  firstPage(): { page: SelectedRow[]; end: Position | null } {
     const prepared = this.#prepared;
     const { limit, select } = prepared.plan;
     if (limit === 0) return { page: this.#rows, end: null };
     this.#rows.sort((one, other) => prepared.precedes(one.position, other.position) ? -1 : 1);
-    const page: Row[] = [];
-    let bytes = 0;
+    const page: SelectedRow[] = [];
+    const space = RecordPage.of(prepared.plan, this.#handle.records);
     for (const row of this.#rows) {
-      bytes += pageBytesOf(row.position, select === null ? row.value : JSON.stringify(this.recordOf(row)));
-      if (!exceedsPage(bytes) || page.length === 0) page.push(row);
-      if (exceedsPage(bytes) || page.length === limit) return { page, end: page.at(-1)?.position ?? null };
+      const json = select === null ? row.value : JSON.stringify(this.recordOf(row));
+      if (space.admit(row.position, jsonBytesOf(json))) page.push(row);
+      if (space.isFull) return { page, end: page.at(-1)?.position ?? null };
     }
     return { page, end: null };
   }
 
-  recordOf({ id, value, doc }: Row): JsonObject {
+  recordOf({ id, value, doc }: SelectedRow): JsonObject {
     return this.#prepared.project(id, doc ?? this.#handle.parseAsStored(id, value));
   }
 

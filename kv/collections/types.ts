@@ -4,8 +4,9 @@
  * @module
  */
 
-/** A value that an index can hold. They sort in this order: null, false, true, numbers, strings. */
-export type IndexValue = string | number | boolean | null;
+import type { IndexValue } from "../state/collections/index_keys.ts";
+
+export type { IndexValue };
 
 /** A stored record. */
 export type WithId<Fields> = Fields & { id: string };

@@ -6,15 +6,15 @@
  */
 import { cannotQuery } from "./errors.ts";
 import type { IndexValue } from "./types.ts";
-import type { Condition } from "../state/query/plan.ts";
+import type { FieldCondition } from "../state/query/plan.ts";
 import { isRecord } from "../../raft/common/arguments.ts";
 import { describeNumber, describeType } from "../../raft/common/encoding/fields.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
-type Test = Omit<Condition, "path">;
+type ValueCondition = Omit<FieldCondition, "path">;
 
 /** Each takes the operand, and its place for an error's message. */
-const operators = new Map<string, (given: unknown, place: string) => Test>([
+const operators = new Map<string, (given: unknown, place: string) => ValueCondition>([
   ["in", (given, place) => ({ operator: "in", values: valuesOf(given, place) })],
   ["not", (given, place) => ({ operator: "notIn", values: alternativesOf(given, place) })],
   ["lt", (given, place) => ({ operator: "lt", values: [boundOf(given, place)] })],
@@ -32,7 +32,7 @@ const operatorNames = (): string => [...operators.keys()].join(", ");
 export const isPath = (path: string): boolean => /^[^.[\]]+(\.[^.[\]]+)*$/.test(path);
 
 /** Returns the conditions in one order, so that equal filters have equal plans and accept each other's cursors. */
-export function conditionsOf(where: Readonly<Record<string, unknown>>): Condition[] {
+export function conditionsOf(where: Readonly<Record<string, unknown>>): FieldCondition[] {
   return namesOf(where).flatMap((path) => {
     const place = `${quote(path)} in where`;
     if (!isPath(path)) throw cannotQuery(`${place} is no field; give a name such as "tags", or a path such as "a.b"`);
@@ -40,7 +40,7 @@ export function conditionsOf(where: Readonly<Record<string, unknown>>): Conditio
   });
 }
 
-function testsOf(given: unknown, place: string): Test[] {
+function testsOf(given: unknown, place: string): ValueCondition[] {
   if (Array.isArray(given)) throw cannotQuery(`${place} is an array; give { in: […] }, or { hasEvery: […] }`);
   if (!isRecord(given)) return [{ operator: "in", values: [valueOf(given, place)] }];
   const names = namesOf(given);

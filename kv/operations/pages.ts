@@ -5,6 +5,7 @@
  */
 import { type BorrowedEntry, isLongText, valueForReply, valueOf, withLongText } from "../state/entry.ts";
 import type { ReadableKeys } from "../state/live_keys.ts";
+import { entryOverheadBytes, PageSpace } from "../state/page_space.ts";
 import { endOfPrefix } from "../values.ts";
 import type { RangeAnswer, RangeEntry } from "./answers.ts";
 import { hasExpiredKeys } from "./lifetime.ts";
@@ -86,31 +87,6 @@ export function boundsOf({ prefix, from, to }: KeySelection): [from: string, unt
 /** Returns the lesser of two upper bounds. Undefined means unbounded. */
 function lesserBound(bound: string, other: string | undefined): string {
   return other === undefined || bound < other ? bound : other;
-}
-
-/** Bytes that an entry adds to a page in addition to its key and value. */
-export const entryOverheadBytes = 16;
-
-/** The bytes that a page has left. Most pages are far from their limit, so keys are measured only near it. */
-export class PageSpace {
-  #freeBytes: number;
-  /** These keys were counted with the most that they can take. */
-  readonly #unmeasured: string[] = [];
-
-  constructor(maxBytes: number) {
-    this.#freeBytes = maxBytes;
-  }
-
-  get isExceeded(): boolean {
-    return this.#freeBytes < 0;
-  }
-
-  add(key: string, valueBytes: number): void {
-    this.#freeBytes -= 3 * key.length + valueBytes + entryOverheadBytes;
-    this.#unmeasured.push(key);
-    if (!this.isExceeded) return;
-    for (const one of this.#unmeasured.splice(0)) this.#freeBytes += 3 * one.length - utf8Bytes(one);
-  }
 }
 
 function ownEntryOf(key: string, entry: BorrowedEntry): RangeEntry {

@@ -7,18 +7,19 @@ import { maxPageKeys, maxSpecBytes } from "../limits.ts";
 import { catalogSuffix } from "../state/collections/catalog.ts";
 import { childrenOf } from "../state/indexing/children.ts";
 import { entriesIn } from "../state/indexing/entries.ts";
-import { endsWithId, joined } from "../state/collections/index_keys.ts";
-import type { Collection, Index } from "../state/collections/mod.ts";
+import { endOfValues, endsWithId, joined } from "../state/collections/index_keys.ts";
+import type { KeptCollection, KeptIndex } from "../state/collections/mod.ts";
 import { valueOf } from "../state/entry.ts";
 import type { ReadableKeys } from "../state/live_keys.ts";
+import { RecordPage } from "../state/query/page_size.ts";
 import { endOfPrefix } from "../values.ts";
 import type { KvAnswer, RangeEntry } from "./answers.ts";
 import { recordsKey } from "./collections.ts";
 import { keysAt } from "./lifetime.ts";
 import { cursor, from, type KvState, to } from "./operation.ts";
-import { type PageSelection, PageSpace } from "./pages.ts";
+import type { PageSelection } from "./pages.ts";
 import type { ReadableState } from "./query.ts";
-import type { IntegerLimits, TextLimits } from "../../raft/common/encoding/fields.ts";
+import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../raft/common/encoding/fields.ts";
 import type { Fields } from "../../raft/common/encoding/shape.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 import { countWork } from "../../raft/common/hooks/work.ts";
@@ -81,12 +82,12 @@ export function queryFields(io: Fields, it: RecordsQuery): RecordsQuery {
 }
 
 /** The keys that a {@link RecordRange} selects. */
-interface Source {
+interface RecordKeys {
   /** `NAME/`. */
   readonly records: string;
-  readonly collection: Collection | undefined;
+  readonly collection: KeptCollection | undefined;
   /** Undefined for the order of ids. */
-  readonly index: Index | undefined;
+  readonly index: KeptIndex | undefined;
   /** What the bounds omit. */
   readonly base: string;
   readonly from: string;
@@ -99,9 +100,9 @@ const isWhole = ({ from, to }: RecordRange): boolean => from === "" && to === nu
 export const isEmptyRange = ({ from, to }: RecordRange): boolean => to !== null && to <= from;
 
 /** Returns null if the index is not kept. To count all records, it prefers an index that has one entry for each. */
-function sourceOf({ store }: KvState, it: RecordRange, isCount: boolean): Source | null {
+function sourceOf({ store }: KvState, it: RecordRange, isCount: boolean): RecordKeys | null {
   const collection = store.collections.get(it.key.slice(0, -1));
-  const isSuitable = ({ spec, paths }: Index): boolean =>
+  const isSuitable = ({ spec, paths }: KeptIndex): boolean =>
     it.index === "" ? isCount && isWhole(it) && paths.every(({ isArray }) => !isArray) : spec === it.index;
   const index = collection?.indexes.find((index) => index.isKept && isSuitable(index));
   if (index === undefined && it.index !== "") return null;
@@ -110,8 +111,8 @@ function sourceOf({ store }: KvState, it: RecordRange, isCount: boolean): Source
   return { records: it.key, collection, index, base, from: base + it.from, until };
 }
 
-/** Answers a {@link RecordsQuery}. A page has at most `maxBytes`, unless its first record is larger. */
-export function readRecords(state: ReadableState, it: RecordsQuery, maxBytes: number): KvAnswer {
+/** Answers a {@link RecordsQuery}. A plan (`kv/state/query/scan.ts`) gives the same page, but takes several times as long. */
+export function readRecords(state: ReadableState, it: RecordsQuery): KvAnswer {
   const source = sourceOf(state, it, it.limit === 0);
   if (source === null) return { kind: "noIndex" };
   const { live, history } = state;
@@ -126,24 +127,29 @@ export function readRecords(state: ReadableState, it: RecordsQuery, maxBytes: nu
     ? childrenOf(live, records, from, until, it.reverse)
     : keys[it.reverse ? "rangeBack" : "range"](from, until);
   const entries: RangeEntry[] = [];
-  const space = new PageSpace(maxBytes);
+  // Each position is given with `base`, which saves cutting it off.
+  const page = new RecordPage(it.limit, utf8Bytes(records) - utf8Bytes(base));
   let skipped = 0;
   let last: string | null = null;
   let hasMore = false;
   for (const [foundKey, entry] of found) {
     const key = index === undefined || entry === null ? foundKey : joined(records, valueOf(entry) as string);
     const record = index === undefined ? entry : live.entry(key);
-    if (record) space.add(key, record.bytes);
-    else skipped++;
-    const isFull = entries.length === it.limit || (space.isExceeded && entries.length > 0);
-    hasMore = record ? isFull : skipped > thresholds.skipped;
+    if (!record) skipped++;
+    hasMore = record ? !page.admit(positionOf(source, foundKey, key), record.bytes) : skipped > thresholds.skipped;
     if (hasMore) break;
     if (record) entries.push({ key, version: record.version, value: valueOf(record) });
     // The cursor of a full page is its last entry, so that a comparison can cover exactly that page.
-    if (record || !isFull) last = foundKey;
+    if (record || !page.isFull) last = foundKey;
   }
   countWork(entries.length + skipped);
   return { kind: "range", entries, cursor: hasMore ? last?.slice(base.length) ?? null : null, index: history.index };
+}
+
+/** Returns the key of an entry with the id of its record, which a unique index may omit. */
+function positionOf({ records, index, base }: RecordKeys, entryKey: string, recordKey: string): string {
+  const omitsId = index?.unique && endOfValues(entryKey, base.length, index.paths.length) === entryKey.length;
+  return omitsId ? entryKey + recordKey.slice(records.length) : entryKey;
 }
 
 /** Whether a query can be answered at once. If not, this prepares its count a little further. */
@@ -152,7 +158,7 @@ export function isCountPrepared(state: KvState, it: RecordsQuery): boolean {
   return state.store.collections.nested.countIn(it.key, thresholds.preparedKeys) !== null;
 }
 
-function countInQuery(state: KvState, live: ReadableKeys, source: Source, isWhole: boolean): number {
+function countInQuery(state: KvState, live: ReadableKeys, source: RecordKeys, isWhole: boolean): number {
   const { store, expiries } = state;
   const { records, index, from, until } = source;
   if (index !== undefined || !isWhole) return count(state, live, source, () => false);
@@ -181,7 +187,7 @@ function expiredCount({ expiries }: KvState, { expiredByMs }: ReadableKeys, reco
 }
 
 /** Counts the entries of live records. It counts its work too, which each command resets. */
-function count(state: KvState, live: ReadableKeys, source: Source, mustStop: () => boolean): number {
+function count(state: KvState, live: ReadableKeys, source: RecordKeys, mustStop: () => boolean): number {
   const { store, expiries } = state;
   const { work } = store.collections;
   const { records, collection, index, from, until } = source;

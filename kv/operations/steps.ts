@@ -20,7 +20,8 @@ import {
   putWithLease,
 } from "./keys.ts";
 import { key, type OperationDefinition, prefix } from "./operation.ts";
-import { entryOverheadBytes, pageFields, type RangeQuery, readPage } from "./pages.ts";
+import { entryOverheadBytes } from "../state/page_space.ts";
+import { pageFields, type RangeQuery, readPage } from "./pages.ts";
 import { expire, incrementWithTtl, persist, putKeepingTtl } from "./separate_ttl.ts";
 import { type PutWithTtl, putWithTtl } from "./ttl.ts";
 import type { Value } from "../values.ts";

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { MachineTypes } from "../../raft/rsm/service/machine_types.ts";
 import { answerShape } from "../operations/answers.ts";
 import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
@@ -22,7 +23,7 @@ const maxWaitMs = 500;
 /** A long poll. */
 interface Poll {
   readonly query: KvQuery;
-  readonly access: Pick<Access<Operation, unknown, KvQuery, unknown>, "authorize">;
+  readonly access: Pick<Access<MachineTypes<Operation, unknown, KvQuery, unknown>>, "authorize">;
   readonly respond: Respond;
   /** See `RpcHandler`. */
   readonly hold: () => void;

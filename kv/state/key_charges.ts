@@ -8,7 +8,7 @@
  */
 import { continueHash, emptyHash, hashUnit, type Value } from "../values.ts";
 import { type BorrowedEntry, IdEntry } from "./entry.ts";
-import { stemLengthOf } from "./packed/stems.ts";
+import { stemLengthOf } from "./stems.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
 
 const keyOverhead = 48;

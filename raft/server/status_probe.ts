@@ -46,6 +46,7 @@ export function statusAnswerOf(server: HelloReply, status: ServiceStatus): Statu
   return {
     server,
     status,
+    isInCluster: status.clusterId !== "",
     isLeader: isRunning && role === "leader",
     leaderAddress: isRunning ? followed?.address ?? null : null,
     voters: peers.filter(({ isNonVoter }) => !isNonVoter).map(({ address }) => address),

@@ -55,6 +55,14 @@ export function areRelated(one: ServerCluster, other: ServerCluster): boolean {
   return [other.clusterId, ...other.origin?.formerIds ?? []].some((id) => isSameOrSuccessor(one, id));
 }
 
+/**
+ * Whether a server has joined a cluster since its handshake, given a later answer. Every check of its cluster relies on
+ * the handshake, so such a connection is of no use.
+ */
+export function isStaleHandshake({ clusterId }: ServerCluster, isInClusterNow: boolean): boolean {
+  return clusterId === "" && isInClusterNow;
+}
+
 /** Admits only the cluster `id`. An empty `id` means unknown, and admits all. */
 export function inCluster(id: string): ClusterCheck {
   return (server, address) => id === "" || id === server.clusterId ? null : describeForeign(server, address);

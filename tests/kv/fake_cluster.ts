@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { KvTypes } from "../../kv/protocol.ts";
 import { Clerk } from "../../kv/client/clerk.ts";
 import type { ClerkOptions } from "../../kv/client/options.ts";
 import type { Outcome } from "../../kv/state/store.ts";
@@ -229,7 +230,7 @@ export class FakeCluster implements AsyncDisposable {
     }
   }
 
-  get #served(): Served<Operation, Outcome, KvQuery, KvAnswer> {
+  get #served(): Served<KvTypes> {
     const { machine, clock } = this;
     return {
       node: { id: "", leader: "", isOutdated: false },

@@ -5,7 +5,7 @@
  */
 import { viewOf } from "./feed.ts";
 import type { RecordStore } from "./store.ts";
-import type { Result, View, ViewListener } from "./view.ts";
+import type { View, ViewListener, ViewResult } from "./view.ts";
 import { ClerkError } from "../../client/errors.ts";
 import type { LiveReader } from "../../client/watches/live_controls.ts";
 import type { Plan } from "../../state/query/plan.ts";
@@ -17,10 +17,10 @@ export class Reader implements LiveReader, ViewListener {
   readonly #plan: Plan;
   readonly #signal: AbortSignal | undefined;
   /** The calls of {@link next} that wait. */
-  readonly #calls: PromiseWithResolvers<Result | null>[] = [];
+  readonly #calls: PromiseWithResolvers<ViewResult | null>[] = [];
   #view: View | null = null;
-  #latest: Result | null = null;
-  #delivered: Result | null = null;
+  #latest: ViewResult | null = null;
+  #delivered: ViewResult | null = null;
   #hasEnded = false;
   /** Set until a call has reported it. */
   #failure: { readonly error: unknown } | null = null;
@@ -35,9 +35,9 @@ export class Reader implements LiveReader, ViewListener {
     return this.#view?.dueMsOf(this) ?? Infinity;
   }
 
-  next(): Promise<Result | null> {
+  next(): Promise<ViewResult | null> {
     if (this.#view === null && !this.#hasEnded) this.#start();
-    const call = Promise.withResolvers<Result | null>();
+    const call = Promise.withResolvers<ViewResult | null>();
     this.#calls.push(call);
     this.#answer();
     return call.promise;
@@ -47,7 +47,7 @@ export class Reader implements LiveReader, ViewListener {
     this.#end(null);
   }
 
-  onResult(result: Result): void {
+  onResult(result: ViewResult): void {
     this.#latest = result;
     this.#answer();
   }

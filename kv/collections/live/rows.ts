@@ -12,7 +12,7 @@ import type { FoundAnswer } from "../../operations/answers.ts";
 import { firstWhere } from "../../state/change_index.ts";
 import type { JsonObject } from "../../state/collections/index_keys.ts";
 import { MemberReader } from "../../state/query/members.ts";
-import { exceedsPage, pageBytesOf } from "../../state/query/page_size.ts";
+import { jsonBytesOf, RecordPage } from "../../state/query/page_size.ts";
 import { type Plan, type Position, PreparedPlan } from "../../state/query/plan.ts";
 import type { Value } from "../../values.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
@@ -38,14 +38,14 @@ export interface Change {
 }
 
 /** A query, and its collection. */
-export interface Source {
+export interface RowSource {
   readonly store: RecordStore;
   readonly plan: PreparedPlan;
   /** Null without `select`. */
   readonly selected: MemberReader | null;
 }
 
-export function sourceOf(store: RecordStore, plan: Plan): Source {
+export function sourceOf(store: RecordStore, plan: Plan): RowSource {
   const selected = plan.select && new MemberReader(plan.select.filter((name) => name !== "id"));
   return { store, plan: new PreparedPlan(plan), selected };
 }
@@ -54,17 +54,16 @@ export function sourceOf(store: RecordStore, plan: Plan): Source {
 export class Row {
   readonly id: string;
   readonly position: Position;
-  /** What it takes of a page. */
-  readonly bytes: number;
-  readonly #source: Source;
+  readonly jsonBytes: number;
+  readonly #source: RowSource;
   readonly #stored: Value;
   #json: string | undefined;
 
   /** `stored` has only the selected fields. `record` saves parsing it again. */
-  constructor(source: Source, id: string, position: Position, stored: Value, record?: JsonObject) {
+  constructor(source: RowSource, id: string, position: Position, stored: Value, record?: JsonObject) {
     this.id = id;
     this.position = position;
-    this.bytes = pageBytesOf(position, stored);
+    this.jsonBytes = jsonBytesOf(stored);
     this.#source = source;
     this.#stored = stored;
     this.#json = record && JSON.stringify(record);
@@ -90,7 +89,7 @@ export class Row {
 
 /** See the module comment. */
 export class Rows {
-  readonly #source: Source;
+  readonly #source: RowSource;
   readonly #rows: Row[];
   readonly #byId: Map<string, Row>;
   readonly #readIndex: number;
@@ -98,7 +97,7 @@ export class Rows {
   #end: Position | null;
   #index: number;
 
-  constructor(source: Source, { records, cursor, index }: FoundAnswer) {
+  constructor(source: RowSource, { records, cursor, index }: FoundAnswer) {
     const rows = records.map(({ id, order, value }) => new Row(source, id, order + id, value));
     this.#source = source;
     this.#rows = rows;
@@ -143,15 +142,10 @@ export class Rows {
   }
 
   #pageLength(): number {
-    const { limit } = this.#source.plan.plan;
-    let length = 0;
-    let bytes = 0;
-    for (const row of this.#rows) {
-      bytes += row.bytes;
-      if (length === limit || (length > 0 && exceedsPage(bytes))) break;
-      length++;
-    }
-    return length;
+    const { plan, store } = this.#source;
+    const page = RecordPage.of(plan.plan, store.prefix);
+    const end = this.#rows.findIndex(({ position, jsonBytes }) => !page.admit(position, jsonBytes));
+    return end < 0 ? this.#rows.length : end;
   }
 
   #remove(id: string): boolean {

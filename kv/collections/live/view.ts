@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { type Change, type Row, Rows, type Source, sourceOf, withSpareRows } from "./rows.ts";
+import { type Change, type Row, Rows, type RowSource, sourceOf, withSpareRows } from "./rows.ts";
 import type { RecordStore } from "./store.ts";
 import { coreOf } from "../../client/core.ts";
 import type { SharedResult } from "../../client/watches/live_controls.ts";
@@ -15,13 +15,13 @@ import { progressOf, type Watch } from "../../client/watches/watch.ts";
 import type { Plan } from "../../state/query/plan.ts";
 
 /** The page of a query at one index. */
-export interface Result extends SharedResult {
+export interface ViewResult extends SharedResult {
   readonly rows: readonly Row[];
 }
 
 /** A reader, as its view sees it. It must leave after an error. */
 export interface ViewListener {
-  onResult(result: Result): void;
+  onResult(result: ViewResult): void;
   onError(error: unknown): void;
 }
 
@@ -35,7 +35,7 @@ export interface ViewFeed {
 
 /** It lasts while it has a listener. */
 export class View {
-  readonly #source: Source;
+  readonly #source: RowSource;
   readonly #feed: ViewFeed;
   readonly #ended = new AbortController();
   readonly #listeners = new Set<ViewListener>();
@@ -43,7 +43,7 @@ export class View {
   readonly #joiners = new Set<ViewListener>();
   /** Null while only a read can give the next result. */
   #rows: Rows | null = null;
-  #result: Result | null = null;
+  #result: ViewResult | null = null;
   /** The index of the last result since the read in flight began, or 0. */
   #shownIndex = 0;
   /** The last change of each record since the read in flight began; null if there is no such read. */

@@ -5,7 +5,7 @@
  */
 import type { KeyAndVersion, Page } from "../../client/options.ts";
 import { maxPageBytes } from "../../limits.ts";
-import { entryOverheadBytes } from "../../operations/pages.ts";
+import { entryOverheadBytes } from "../../state/page_space.ts";
 import type { Value } from "../../values.ts";
 import { utf8Bytes } from "../../../raft/common/encoding/fields.ts";
 

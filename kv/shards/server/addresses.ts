@@ -48,14 +48,11 @@ export async function introductionsOf(
     const destination = { address, clusterName: clusterNameOf(group), clusterId: "" };
     const unanswered = (reason: string, isOther = false): Introduction => ({ address, status: null, reason, isOther });
     try {
-      let { server } = await connections.open(destination);
+      await connections.open(destination);
       const reply = await connections.ask(destination, groupStatusRequest, timeoutMs);
       if (reply === null) return unanswered(`${address} does not answer`);
       const status = groupStatusFromReply(reply);
-      // A connection from before the server had a cluster does not know that cluster's predecessors.
-      if (server.clusterId !== status.clusterId) {
-        ({ server } = await connections.open({ ...destination, clusterId: status.clusterId }));
-      }
+      const server = await connections.handshakeOf(destination, status.clusterId);
       return { address, status, reason: "", isOther: false, version: server.version, origin: server.origin };
     } catch (error) {
       if (error instanceof ShapeError) return unanswered(`${address} returned an invalid status: ${error.message}`);

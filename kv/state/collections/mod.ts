@@ -44,14 +44,14 @@ import type { Rules } from "../rules.ts";
 import type { OrderedMapView } from "../../../raft/common/containers/ordered_map.ts";
 
 /** An index, prepared for use. */
-export interface Index extends Indexer {
+export interface KeptIndex extends Indexer {
   readonly stored: StoredIndex;
   readonly spec: string;
   readonly isKept: boolean;
 }
 
 /** A declared collection. Two lookups may return different objects, so compare the names. */
-export interface Collection {
+export interface KeptCollection {
   readonly name: string;
   /** `NAME/`. */
   readonly records: string;
@@ -61,9 +61,9 @@ export interface Collection {
    * First the kept indexes, in the order of their builds, then those to build, then the failed ones. `entriesOf` ends at
    * the first index that cannot hold a record, so in this order it omits no entry of a kept one.
    */
-  readonly indexes: readonly Index[];
+  readonly indexes: readonly KeptIndex[];
   /** The index that is built next. */
-  readonly building: Index | undefined;
+  readonly building: KeptIndex | undefined;
 }
 
 /** The part of `ClusterSettings` that collections use. */
@@ -98,7 +98,7 @@ export class Collections {
   readonly #read: (key: string) => Value;
   /** A large store may have millions of collections, so their names are outside the heap. */
   readonly #names = packedMap(keysOnlyCodec);
-  readonly #parsed = new ParsedCatalogs<Collection>();
+  readonly #parsed = new ParsedCatalogs<KeptCollection>();
   /** Includes every collection that has a step to take. */
   readonly #maybeDue = packedMap(keysOnlyCodec);
   /**
@@ -124,7 +124,7 @@ export class Collections {
     return this.hasRule("hasCollections") && (this.cluster?.group?.isInOneShard(name) ?? true);
   }
 
-  get(name: string): Collection | undefined {
+  get(name: string): KeptCollection | undefined {
     const parsed = this.#parsed.get(name);
     const exists = parsed !== undefined || this.#names.get(name) !== undefined;
     if (!exists || !this.allows(name)) return undefined;
@@ -137,7 +137,7 @@ export class Collections {
   }
 
   /** Returns the collection of a record or of a reserved key. Every write asks. */
-  ownerOf(key: string): Collection | undefined {
+  ownerOf(key: string): KeptCollection | undefined {
     const lengths = this.#lengths;
     for (let at = 0; at < lengths.length; at++) {
       const length = lengths[at] as number;
@@ -160,7 +160,7 @@ export class Collections {
   }
 
   /** Yields the keys to sweep: those below `NAME@i/` that belong to no index, and are not foreign. */
-  *strayKeys(collection: Collection): Generator<string> {
+  *strayKeys(collection: KeptCollection): Generator<string> {
     const sparesForeignKeys = this.hasRule("sparesForeignKeys");
     const start = collection.name.length + indexesSuffix.length;
     let foreignFolders = 0;
@@ -229,7 +229,7 @@ export class Collections {
   }
 
   /** Returns undefined unless the value is a catalog. */
-  #parse(name: string, stored: Value | null): Collection | undefined {
+  #parse(name: string, stored: Value | null): KeptCollection | undefined {
     const catalog = parseCatalog(stored);
     if (catalog === null || stored === null) return undefined;
     const collection = collectionOf(name, catalog);
@@ -239,9 +239,9 @@ export class Collections {
   }
 }
 
-function collectionOf(name: string, parsed: Catalog): Collection {
+function collectionOf(name: string, parsed: Catalog): KeptCollection {
   const catalog = { ...parsed, indexes: parsed.indexes.toSorted((left, right) => rankOf(left) - rankOf(right)) };
-  const indexes = catalog.indexes.map((stored): Index => {
+  const indexes = catalog.indexes.map((stored): KeptIndex => {
     const { prefix, paths, unique } = indexerOf(stored, `${name}${indexesSuffix}${stored.tag}/`);
     return { prefix, paths, unique, stored, spec: specOf(stored), isKept: stored.kept === true };
   });
@@ -250,7 +250,7 @@ function collectionOf(name: string, parsed: Catalog): Collection {
 }
 
 /** Yields the ranges below `NAME@i/` that belong to no index. */
-function* rangesBetweenIndexes({ name, indexes }: Collection): Generator<readonly [from: string, until: string]> {
+function* rangesBetweenIndexes({ name, indexes }: KeptCollection): Generator<readonly [from: string, until: string]> {
   const all = name + indexesSuffix;
   let from = all;
   for (const until of [...indexes.map(({ prefix }) => prefix).sort(), endOfPrefix(all) as string]) {

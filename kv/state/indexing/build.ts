@@ -23,22 +23,22 @@ import { saveCatalog } from "./declare.ts";
 import { deleteReserved, entriesIn, EntryChanges, type Tables, writeReserved } from "./entries.ts";
 import { isRoundingCollision } from "./long_integers.ts";
 import { endsWithId } from "../collections/index_keys.ts";
-import type { Collection, Index } from "../collections/mod.ts";
+import type { KeptCollection, KeptIndex } from "../collections/mod.ts";
 import { valueOf } from "../entry.ts";
 import { endOfPrefix } from "../../values.ts";
 
 /** A build within one command. */
 interface Build {
   readonly tables: Tables;
-  readonly collection: Collection;
-  readonly index: Index;
+  readonly collection: KeptCollection;
+  readonly index: KeptIndex;
   /** The position of `index` among the collection's indexes. Those up to there share the limits of a record. */
   readonly at: number;
 }
 
 /** Why an index cannot be built. */
 interface Failed {
-  readonly index: Index;
+  readonly index: KeptIndex;
   readonly failure: BuildFailure;
 }
 
@@ -81,7 +81,7 @@ function advance(build: Build, nowMs: number): void {
   else writeReserved(tables, key, JSON.stringify(result));
 }
 
-function filledBy({ collection, at }: Build, { joined = [] }: Progress): Index[] {
+function filledBy({ collection, at }: Build, { joined = [] }: Progress): KeptIndex[] {
   return collection.indexes.slice(at, at + 1 + joined.length);
 }
 
@@ -159,7 +159,7 @@ function fill(build: Build, progress: Progress, nowMs: number): Progress | Faile
         return { index: entries.length > at ? unfit : index, failure: { code: "unindexable", id } };
       }
       for (let one = at; one < indexes.length; one++) {
-        changes.replace(collection, indexes[one] as Index, key, undefined, entries[one]);
+        changes.replace(collection, indexes[one] as KeptIndex, key, undefined, entries[one]);
       }
       done++;
     }
@@ -174,12 +174,14 @@ function fill(build: Build, progress: Progress, nowMs: number): Progress | Faile
     return { index: taken.index, failure: { code, id: taken.id, holder: taken.holder } };
   }
   // The earlier indexes may fit without the last.
-  if (changes.exceedsQuota(store.bytes)) return { index: indexes.at(-1) as Index, failure: { code: "storeFull", id } };
+  if (changes.exceedsQuota(store.bytes)) {
+    return { index: indexes.at(-1) as KeptIndex, failure: { code: "storeFull", id } };
+  }
   changes.apply();
   return next;
 }
 
-function keep({ tables, collection: { name, catalog } }: Build, built: readonly Index[]): void {
+function keep({ tables, collection: { name, catalog } }: Build, built: readonly KeptIndex[]): void {
   const indexes = catalog.indexes.map((stored): StoredIndex =>
     built.some((index) => index.stored === stored) ? { ...stored, ready: true, kept: true } : stored
   );

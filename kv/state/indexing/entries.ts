@@ -5,7 +5,7 @@
  * @module
  */
 import { endsWithId, entriesOf, type IndexEntry } from "../collections/index_keys.ts";
-import type { Collection, Index } from "../collections/mod.ts";
+import type { KeptCollection, KeptIndex } from "../collections/mod.ts";
 import { labelOf, refused, refusedAsTaken } from "../collections/refusals.ts";
 import { isRoundingCollision } from "./long_integers.ts";
 import { parseRecord } from "./parse.ts";
@@ -54,7 +54,7 @@ interface OldEntry {
 interface Run {
   /** The prefix of the index. */
   readonly key: string;
-  readonly index: Index;
+  readonly index: KeptIndex;
   readonly records: string;
   readonly additions: Addition[];
 }
@@ -85,7 +85,7 @@ function endLifetimes({ leases, expiries }: Tables, keys: readonly string[]): vo
 /** Like `entriesOf`, but returns null for anything but a JSON object. Counts the work, except that of parsing. */
 export function entriesIn(
   store: Store,
-  indexes: readonly Index[],
+  indexes: readonly KeptIndex[],
   key: string,
   value: Value | null,
 ): IndexEntry[][] | null {
@@ -118,8 +118,8 @@ export class EntryChanges {
 
   /** Replaces a record's entries in one index. An index that is not kept may lack old ones, which its build adds. */
   replace(
-    { records }: Collection,
-    index: Index,
+    { records }: KeptCollection,
+    index: KeptIndex,
     record: string,
     old: readonly IndexEntry[] = none,
     next: readonly IndexEntry[] = none,
@@ -165,7 +165,7 @@ export class EntryChanges {
   }
 
   /** Returns the id of a live record that has the entry instead, if there is one. */
-  #add({ key, isUnique, id }: Addition, index: Index, records: string, nowMs: number): string | undefined {
+  #add({ key, isUnique, id }: Addition, index: KeptIndex, records: string, nowMs: number): string | undefined {
     const { store, expiries } = this.#tables;
     // A value that moves to another record is written once.
     const isFreed = isUnique && this.#removals.length > 0 && this.#removedKeys().delete(key);
@@ -232,7 +232,7 @@ export function settle(
   for (const change of changes) {
     const { name, key, before, position } = change;
     // No command that writes records removes their catalog.
-    const collection = store.collections.get(name) as Collection;
+    const collection = store.collections.get(name) as KeptCollection;
     const { indexes } = collection;
     const after = change.after ?? store.entry(key)?.value ?? null;
     const indexed = indexes.length === 0 ? null : before;
@@ -248,7 +248,7 @@ export function settle(
     }
     const old = entriesIn(store, indexes, key, indexed);
     for (let at = 0; at < indexes.length; at++) {
-      entries.replace(collection, indexes[at] as Index, key, old?.[at], next?.[at], position);
+      entries.replace(collection, indexes[at] as KeptIndex, key, old?.[at], next?.[at], position);
     }
     if (work.isExceeded) return refused("tooMuchWork", position);
   }
@@ -264,7 +264,7 @@ export function settle(
  * Removes the entries of a record that is about to be deleted outside a transaction. If it `mayRefuse`, it returns false
  * instead of exceeding the command's work.
  */
-export function removeEntries(tables: Tables, collection: Collection, key: string, mayRefuse: boolean): boolean {
+export function removeEntries(tables: Tables, collection: KeptCollection, key: string, mayRefuse: boolean): boolean {
   const { store } = tables;
   const { indexes } = collection;
   if (indexes.length === 0) return true;
@@ -273,7 +273,7 @@ export function removeEntries(tables: Tables, collection: Collection, key: strin
   if (mayRefuse && store.collections.work.isExceeded) return false;
   const entries = new EntryChanges(tables);
   for (const [at, old] of entriesIn(store, indexes, key, value)?.entries() ?? []) {
-    entries.replace(collection, indexes[at] as Index, key, old);
+    entries.replace(collection, indexes[at] as KeptIndex, key, old);
   }
   entries.apply();
   return true;

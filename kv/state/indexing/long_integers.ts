@@ -6,14 +6,14 @@
  */
 import { entriesOf, type Indexer } from "../collections/index_keys.ts";
 import { isLongInteger, jsonToken } from "../collections/json_numbers.ts";
-import type { Index } from "../collections/mod.ts";
+import type { KeptIndex } from "../collections/mod.ts";
 import { parseRecord } from "./parse.ts";
 import type { Store } from "../store.ts";
 import type { Value } from "../../values.ts";
 
 /** Two records that have the same entry in a unique index. */
 interface Collision {
-  readonly index: Index;
+  readonly index: KeptIndex;
   /** `NAME/`. */
   readonly records: string;
   readonly id: string;

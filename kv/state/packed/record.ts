@@ -87,9 +87,14 @@ export function setPrefixSize(bytes: Uint8Array, prefix: number, size: number): 
   writeUint16(bytes, prefix, size);
 }
 
+/** Returns the number of records that use a prefix. */
+export function usersOf(bytes: Uint8Array, prefix: number): number {
+  return readUint16(bytes, prefix + usersField);
+}
+
 /** Changes the number of records that use a prefix, and returns it. */
 export function addUsers(bytes: Uint8Array, prefix: number, added: number): number {
-  const users = readUint16(bytes, prefix + usersField) + added;
+  const users = usersOf(bytes, prefix) + added;
   writeUint16(bytes, prefix + usersField, users);
   return users;
 }

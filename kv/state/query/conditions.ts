@@ -10,7 +10,7 @@ import type { IndexValue } from "../collections/index_keys.ts";
 export type Operator = "in" | "notIn" | "lt" | "lte" | "gt" | "gte" | "startsWith" | "hasEvery";
 
 /** A condition on one field. */
-export interface Condition {
+export interface FieldCondition {
   /** Such as "home.city". A missing value is null. */
   readonly path: string;
   readonly operator: Operator;
@@ -28,7 +28,7 @@ export function elementsOf(value: unknown): readonly unknown[] {
 }
 
 /** Prepares a condition. */
-export function testOf({ operator, values }: Condition): Test {
+export function testOf({ operator, values }: FieldCondition): Test {
   // A set takes -0 for 0, as an index does.
   const set = new Set<unknown>(values);
   // Two values of any one type compare with `<` as they do in an index.

@@ -15,7 +15,7 @@ import {
 import { type BorrowedEntry, isBinary, storedOf, valueOf } from "../entry.ts";
 import { MemberReader } from "./members.ts";
 import type { RangeCursor } from "./merge.ts";
-import { type Filter, meetsAll, type PreparedPlan } from "./plan.ts";
+import { meetsAll, type PlanFilter, type PreparedPlan } from "./plan.ts";
 import type { Source } from "./source.ts";
 import type { Value } from "../../values.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
@@ -40,7 +40,7 @@ export const costs = {
 } as const;
 
 /** A condition on the field of the index at position `field`. */
-type KeyFilter = { readonly field: number; readonly test: Filter["test"] };
+type KeyFilter = { readonly field: number; readonly test: PlanFilter["test"] };
 
 /** The record must also have the entry with `part` at position `field`. A null `part` fits into no index. */
 type Probe = { readonly field: number; readonly part: string | null };
@@ -51,10 +51,10 @@ export class Matcher {
   spent = 0;
   readonly #source: Source;
   readonly #prepared: PreparedPlan;
-  readonly #idFilters: Filter[] = [];
+  readonly #idFilters: PlanFilter[] = [];
   readonly #keyFilters: KeyFilter[] = [];
   readonly #probes: Probe[] = [];
-  readonly #recordFilters: Filter[] = [];
+  readonly #recordFilters: PlanFilter[] = [];
   readonly #filtered: MemberReader;
   readonly #selected: MemberReader | null;
   /** Null unless a record can have several positions. */
@@ -120,7 +120,7 @@ export class Matcher {
     return json;
   }
 
-  #assign(filter: Filter): void {
+  #assign(filter: PlanFilter): void {
     const { path, operator, values, test } = filter;
     const { index } = this.#source;
     const fields = index?.stored.fields ?? [];

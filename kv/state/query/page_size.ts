@@ -1,11 +1,13 @@
 /**
- * Where a page of records ends for its size. A live query must end its result at the same record.
+ * Where a page of records ends. A node's two executors, a transaction and a live query must all end it at the same
+ * record.
  *
  * @module
  */
 import { maxPageBytes } from "../../limits.ts";
 import type { Value } from "../../values.ts";
-import type { Position } from "./plan.ts";
+import { entryOverheadBytes, PageSpace } from "../page_space.ts";
+import type { Plan, Position } from "./plan.ts";
 import { utf8Bytes } from "../../../raft/common/encoding/fields.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 
@@ -16,10 +18,40 @@ const thresholds = defineThresholds("kvFoundPage", {
   bytes: { normal: maxPageBytes, tiny: 256 },
 });
 
-/** Returns what a record counts toward a page. `json` is the record as stored, or what `MemberReader.pick` selects. */
-export function pageBytesOf(position: Position, json: Value): number {
-  return overheadBytes + utf8Bytes(position) + (typeof json === "string" ? utf8Bytes(json) : json.length);
+/** A page that is being filled. A record counts with its position, its JSON, and the bytes that all records share. */
+export class RecordPage {
+  readonly #limit: number;
+  readonly #extraBytes: number;
+  readonly #space = new PageSpace(thresholds.bytes);
+  #length = 0;
+
+  constructor(limit: number, sharedBytes: number) {
+    this.#limit = limit;
+    this.#extraBytes = overheadBytes - entryOverheadBytes + sharedBytes;
+  }
+
+  /** Returns the page of a plan. `records` is `NAME/`, which some answers repeat for each record. */
+  static of({ limit, prefixes }: Plan, records: string): RecordPage {
+    const longestPrefixBytes = prefixes.reduce((max, prefix) => Math.max(max, utf8Bytes(prefix)), 0);
+    return new RecordPage(limit, utf8Bytes(records) + longestPrefixBytes);
+  }
+
+  /** Whether the page admits no further record. */
+  get isFull(): boolean {
+    return this.#length === this.#limit || this.#space.isExceeded;
+  }
+
+  /** Returns whether the next record belongs to the page. The first one does, whatever its size. */
+  admit(position: Position, jsonBytes: number): boolean {
+    if (this.isFull) return false;
+    this.#space.add(position, jsonBytes + this.#extraBytes);
+    if (this.#space.isExceeded && this.#length > 0) return false;
+    this.#length++;
+    return true;
+  }
 }
 
-/** Whether records of this size together exceed a page. It then ends before the last, unless that is its only one. */
-export const exceedsPage = (bytes: number): boolean => bytes > thresholds.bytes;
+/** Returns the size of a record as it is stored, or of what `MemberReader.pick` selects. */
+export function jsonBytesOf(json: Value): number {
+  return typeof json === "string" ? utf8Bytes(json) : json.length;
+}

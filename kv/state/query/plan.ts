@@ -14,9 +14,9 @@ import {
   type JsonObject,
   valueAt,
 } from "../collections/index_keys.ts";
-import { type Condition, elementsOf, type Test, testOf } from "./conditions.ts";
+import { elementsOf, type FieldCondition, type Test, testOf } from "./conditions.ts";
 
-export type { Condition, Operator } from "./conditions.ts";
+export type { FieldCondition, Operator } from "./conditions.ts";
 
 /**
  * A record's place in a query's order: the encoded values of the index's fields after the prefix, and then the id, also
@@ -36,7 +36,7 @@ export interface Plan {
   /** The exclusive upper bound of the positions, or null if there is none. */
   readonly to: string | null;
   /** All must hold. */
-  readonly where: readonly Condition[];
+  readonly where: readonly FieldCondition[];
   /** The names of top-level fields, or null for the whole record. */
   readonly select: readonly string[] | null;
   readonly reverse: boolean;
@@ -59,15 +59,15 @@ export const everything: Plan = {
   limit: 0,
 };
 
-/** A prepared {@link Condition}. */
-export interface Filter extends Condition {
+/** A prepared {@link FieldCondition}. */
+export interface PlanFilter extends FieldCondition {
   /** The parts of the path. */
   readonly names: readonly string[];
   readonly test: Test;
 }
 
 /** Whether a record meets all these conditions. */
-export function meetsAll(filters: readonly Filter[], id: string, doc: JsonObject): boolean {
+export function meetsAll(filters: readonly PlanFilter[], id: string, doc: JsonObject): boolean {
   for (const { names, test } of filters) if (!test(valueAt(doc, id, names))) return false;
   return true;
 }
@@ -78,7 +78,7 @@ type FixedField = Indexer["paths"][number] & { readonly parts: Map<unknown, stri
 /** A {@link Plan}, prepared for testing many records. */
 export class PreparedPlan {
   readonly plan: Plan;
-  readonly filters: readonly Filter[];
+  readonly filters: readonly PlanFilter[];
   /** The number of the index's fields that the prefixes fix. */
   readonly fixedCount: number;
   /** The other fields. The keys of its entries are positions. */

@@ -6,7 +6,7 @@
  */
 import { costs, Matcher } from "./matcher.ts";
 import { type KeyRange, MergedRanges, RangeCursor, rangesOf } from "./merge.ts";
-import { exceedsPage, pageBytesOf } from "./page_size.ts";
+import { jsonBytesOf, RecordPage } from "./page_size.ts";
 import { type Plan, type Position, PreparedPlan } from "./plan.ts";
 import type { Source } from "./source.ts";
 import type { Value } from "../../values.ts";
@@ -110,7 +110,9 @@ export class Scan {
     const mayRepeat = this.#hasArray;
     const records: FoundRecord[] = [];
     let count = 0;
-    let bytes = 0;
+    // A live query ends the page itself, so it may get more records, but never fewer.
+    const page = this.#hasSpare ? new RecordPage(limit, 0) : RecordPage.of(prepared.plan, this.#source.prefix);
+    let spareCount = Number(this.#hasSpare);
     let previous: Position | null = null;
     let cursor: Position | null = null;
     for (let at = merged.current; at !== undefined; merged.advance(), at = merged.current) {
@@ -125,12 +127,14 @@ export class Scan {
         count++;
         continue;
       }
-      if (count === limit || (count > 1 && exceedsPage(bytes))) return { records, cursor, count };
+      if (count === limit || (page.isFull && spareCount === 0)) return { records, cursor, count };
       const record = matcher.recordAt(at);
       if (record === undefined) continue;
       const value = matcher.project(record);
-      bytes += pageBytesOf(position, value);
-      if (count > 0 && exceedsPage(bytes) && !this.#hasSpare) return { records, cursor, count };
+      if (!page.admit(position, jsonBytesOf(value))) {
+        if (spareCount === 0) return { records, cursor, count };
+        spareCount--;
+      }
       records.push({ id, order: position.slice(0, -id.length), version: record.version, value });
       cursor = position;
       count++;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Index } from "../collections/mod.ts";
+import type { KeptIndex } from "../collections/mod.ts";
 import type { BorrowedEntry } from "../entry.ts";
 import type { ExpiryTable } from "../expiries.ts";
 import type { Store } from "../store.ts";
@@ -16,7 +16,7 @@ export interface Source {
   readonly prefix: string;
   readonly records: OrderedMapView<BorrowedEntry>;
   /** Undefined for the order of ids. */
-  readonly index: Index | undefined;
+  readonly index: KeptIndex | undefined;
   /** The entries of the index. */
   readonly entries: OrderedMapView<BorrowedEntry>;
   /** Null if no record has expired. */
@@ -30,10 +30,15 @@ export interface PinnedSource extends Source {
   readonly views: readonly Pick<PinnedView<unknown>, "release">[];
 }
 
-type Tables = { readonly store: Store; readonly expiries: ExpiryTable };
+type QueryTables = { readonly store: Store; readonly expiries: ExpiryTable };
 
 /** Returns the current keys, without the records that have expired by `nowMs`; null if the index is not kept. */
-export function sourceOf({ store, expiries }: Tables, prefix: string, spec: string, nowMs?: number): Source | null {
+export function sourceOf(
+  { store, expiries }: QueryTables,
+  prefix: string,
+  spec: string,
+  nowMs?: number,
+): Source | null {
   const kept = store.collections.get(prefix.slice(0, -1))?.indexes.filter(({ isKept }) => isKept) ?? [];
   const index = kept.find((index) => index.spec === spec);
   if (index === undefined && spec !== "") return null;
@@ -43,7 +48,7 @@ export function sourceOf({ store, expiries }: Tables, prefix: string, spec: stri
 }
 
 /** Like {@link sourceOf}, for a query that takes several turns. It visits each leaf of the records and of the index. */
-export function pinnedSourceOf(tables: Tables, prefix: string, spec: string, nowMs?: number): PinnedSource | null {
+export function pinnedSourceOf(tables: QueryTables, prefix: string, spec: string, nowMs?: number): PinnedSource | null {
   const source = sourceOf(tables, prefix, spec, nowMs);
   if (source === null) return null;
   const { store, expiries } = tables;

@@ -260,6 +260,11 @@ export class OrderedMap<Item> {
     return countNodes(this.#root);
   }
 
+  /** Returns all leaves, for tests of their invariants. */
+  leaves(): Leaf<Item>[] {
+    return leavesOf(this.#root);
+  }
+
   /** Removes a key. Returns its value, or undefined. */
   delete(key: string): Item | undefined {
     const previous = this.get(key);
@@ -727,6 +732,10 @@ function maxWidthOf<Item>(node: Node<Item>): number {
 
 function isUnderfull<Item>(node: Node<Item>): boolean {
   return widthOf(node) < Math.max(2, minShare * maxWidthOf(node));
+}
+
+function leavesOf<Item>(node: Node<Item>): Leaf<Item>[] {
+  return node.isLeaf ? [node] : node.children.flatMap(leavesOf);
 }
 
 /** Returns the number of nodes in a tree. */

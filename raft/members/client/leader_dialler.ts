@@ -104,6 +104,7 @@ function answerOf(node: NodeClient, { leader, configuration, waiting }: About): 
   return {
     node,
     server: node.hello,
+    isInCluster: configuration !== null,
     isLeader: leader === node.hello.nodeId,
     leaderAddress: configuration?.addresses.get(leader) ?? null,
     voters: voters.map(([, address]) => address),

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type DialContext, replacedMessage } from "../../wire/cluster_check.ts";
+import { type DialContext, isStaleHandshake, replacedMessage } from "../../wire/cluster_check.ts";
 import { type Identify, identifyByHello } from "../../wire/cluster_survey.ts";
 import type { HelloReply } from "../../wire/hello.ts";
 import { roundTripTimeoutMs } from "../../wire/limits.ts";
@@ -20,6 +20,8 @@ export interface Route {
 /** What a survey needs to know of a server's status. */
 export interface Answer {
   readonly server: HelloReply;
+  /** Whether its status shows a cluster. */
+  readonly isInCluster: boolean;
   readonly isLeader: boolean;
   /** The address of the leader that it follows; null if there is none. */
   readonly leaderAddress: string | null;
@@ -119,11 +121,9 @@ export class ServerSurvey<Status extends Answer> {
     signal?.throwIfAborted();
     if (status === null) return null;
     intended.observe(address, status.server);
-    // The server may have begun to lead since its handshake, but only a new handshake can say which cluster it leads.
-    if (status.isLeader && status.server.clusterId === "") {
-      return { ...status, ...route, isLeader: false, leaderAddress: null };
-    }
-    return { ...status, ...route };
+    if (!isStaleHandshake(status.server, status.isInCluster)) return { ...status, ...route };
+    this.failures.push({ address, reason: `${address} has only just joined a cluster` });
+    return null;
   }
 
   async #admit(node: Status & Route, identify: Identify, members: readonly string[]): Promise<boolean> {

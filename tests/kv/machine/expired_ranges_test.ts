@@ -1,4 +1,5 @@
 /** Ranges among a mass of expired keys, on a node whose log does not advance; see `kv/machine/preflight.ts`. */
+import type { KvTypes } from "../../../kv/protocol.ts";
 import { assert, assertEquals } from "@std/assert";
 import type { KvMachine } from "../../../kv/machine/machine.ts";
 import type { KvAnswer } from "../../../kv/operations/answers.ts";
@@ -42,7 +43,7 @@ function summaryOf(answer: KvAnswer): unknown {
 
 /** Answers one request, and checks its work. `meanwhile` runs while the request waits for its turn. */
 function reply(machine: KvMachine, queries: KvQuery[], consistency: "stale" | "lease", meanwhile = () => {}): unknown {
-  const served: Partial<Served<Operation, Outcome, KvQuery, KvAnswer>> = {
+  const served: Partial<Served<KvTypes>> = {
     machine,
     read(queries, _consistency, callback) {
       meanwhile();

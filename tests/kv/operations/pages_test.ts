@@ -1,7 +1,8 @@
 /** Listing the keys and folders under a prefix, page by page. */
 import { assertEquals } from "@std/assert";
 import { KvMachine } from "../../../kv/machine/machine.ts";
-import { entryOverheadBytes, type ListSelection, PageSpace, readList } from "../../../kv/operations/pages.ts";
+import { entryOverheadBytes, PageSpace } from "../../../kv/state/page_space.ts";
+import { type ListSelection, readList } from "../../../kv/operations/pages.ts";
 
 Deno.test("list: each folder appears once, pages end at their limits, and no cursor leaves the prefix", () => {
   const machine = new KvMachine();

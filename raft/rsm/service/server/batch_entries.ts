@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { MachineTypes } from "../machine_types.ts";
 import { defineThresholds } from "../../../common/hooks/thresholds.ts";
 import { ServiceProtocol, type SessionCommand, type SessionResult } from "../protocol.ts";
 import type { Protocol } from "../served_machine.ts";
@@ -51,7 +52,7 @@ export function split<Command, Result, Query, Answer>(
 
 /** Proposes the parts of a batch, audits each, and reports their combined outcome. */
 export function proposeParts<Command, Result>(
-  served: Pick<Served<Command, Result, never, never>, "submit">,
+  served: Pick<Served<MachineTypes<Command, Result, never, never>>, "submit">,
   parts: readonly Part<Command>[],
   audit: ((command: SessionCommand<Command>, outcome: Outcome<Result>) => void) | null,
   callback: (outcome: Outcome<Result>) => void,

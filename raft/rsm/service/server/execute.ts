@@ -6,6 +6,7 @@
  */
 import { doneToCbor, type Refusal, refusalReply } from "../../../wire/reply.ts";
 import type { Respond } from "../../../wire/rpc_server.ts";
+import type { MachineTypes } from "../machine_types.ts";
 import type { ServiceRequest, SessionCommand } from "../protocol.ts";
 import { listReply } from "../replies.ts";
 import { tokensResult } from "../tokens.ts";
@@ -21,9 +22,9 @@ type Execute<Command> = Extract<ServiceRequest<Command, never>, { readonly kind:
  * Executes the commands of a request, and calls `respond` once. A step that has to wait starts this function again,
  * because a command must be authorized in the same turn in which it is proposed.
  */
-export function execute<Command, Result, Query, Answer>(
-  access: Access<Command, Result, Query, Answer>,
-  request: Execute<Command>,
+export function execute<M extends MachineTypes>(
+  access: Access<M>,
+  request: Execute<M["command"]>,
   respond: Respond,
   hasCheckedNodeKeys = false,
 ): void {
@@ -56,14 +57,14 @@ export function execute<Command, Result, Query, Answer>(
 }
 
 /** Redirects the client, or tries again once an election has ended and the leader has caught up. */
-function redirectOrWait<Command, Result, Query, Answer>(
-  access: Access<Command, Result, Query, Answer>,
-  { command, entry }: Execute<Command>,
+function redirectOrWait<M extends MachineTypes>(
+  access: Access<M>,
+  { command, entry }: Execute<M["command"]>,
   respond: Respond,
   hasCheckedNodeKeys: boolean,
 ): void {
   const { served, node } = access;
-  const end = (outcome: Outcome<Result>): void => reply(access, outcome, respond);
+  const end = (outcome: Outcome<M["result"]>): void => reply(access, outcome, respond);
   if (node.state !== "running") return served.submit(command, entry, end);
   // A follower must not pass the command to `served` and rely on `served` to refuse it. The node might become the
   // leader in the meantime, and `served` would then run the command unchecked.
@@ -75,9 +76,9 @@ function redirectOrWait<Command, Result, Query, Answer>(
   });
 }
 
-function deny<Command, Result, Query, Answer>(
-  access: Access<Command, Result, Query, Answer>,
-  command: SessionCommand<Command>,
+function deny<M extends MachineTypes>(
+  access: Access<M>,
+  command: SessionCommand<M["command"]>,
   denial: Refusal,
   respond: Respond,
 ): void {
@@ -85,9 +86,9 @@ function deny<Command, Result, Query, Answer>(
   respond(refusalReply(denial));
 }
 
-function awaitNodeKeys<Command, Result, Query, Answer>(
-  access: Access<Command, Result, Query, Answer>,
-  request: Execute<Command>,
+function awaitNodeKeys<M extends MachineTypes>(
+  access: Access<M>,
+  request: Execute<M["command"]>,
   respond: Respond,
   check: NodeKeyCheck,
 ): Promise<void> {
@@ -112,14 +113,14 @@ function isTooCostly<Command>(
 }
 
 /** What a reply needs of the server and of the caller's rights. */
-type Replying<Command, Result, Query, Answer> =
-  & Pick<Served<Command, Result, Query, Answer>, "machine" | "refusal" | "countCalls">
-  & { authorize?(right: "read", queries: readonly NoInfer<Query>[]): Refusal | null };
+type Replying<M extends MachineTypes> =
+  & Pick<Served<M>, "machine" | "refusal" | "countCalls">
+  & { authorize?(right: "read", queries: readonly NoInfer<M["query"]>[]): Refusal | null };
 
 /** Reports an outcome to the client. */
-export function reply<Command, Result, Query, Answer>(
-  served: Replying<Command, Result, Query, Answer>,
-  outcome: Outcome<Result>,
+export function reply<M extends MachineTypes>(
+  served: Replying<M>,
+  outcome: Outcome<M["result"]>,
   respond: Respond,
 ): void {
   if (outcome.kind === "notDone") return respond(refusalReply(served.refusal(outcome.reason, outcome.leader)));
@@ -137,12 +138,12 @@ export function reply<Command, Result, Query, Answer>(
 }
 
 /** Applies `Protocol.redact`. */
-function redacted<Command, Result, Query, Answer>(
-  served: Replying<Command, Result, Query, Answer>,
-  results: readonly (Result | null)[],
-): readonly (Result | null)[] {
+function redacted<M extends MachineTypes>(
+  served: Replying<M>,
+  results: readonly (M["result"] | null)[],
+): readonly (M["result"] | null)[] {
   const { redact } = served.machine.protocol;
   if (redact === undefined) return results;
-  const mayAsk = (query: Query): boolean => served.authorize?.("read", [query]) === null;
+  const mayAsk = (query: M["query"]): boolean => served.authorize?.("read", [query]) === null;
   return results.map((result) => result === null ? null : redact(result, mayAsk));
 }

@@ -1,6 +1,7 @@
 /** A packed map has the contents of an ordinary one. */
 import { assertEquals } from "@std/assert";
 import { codeSize, writeCode } from "../../../../kv/state/packed/key_code.ts";
+import { leafProblem } from "../../../../kv/state/packed/leaf_check.ts";
 import { type ItemCodec, packedMap } from "../../../../kv/state/packed/packed_map.ts";
 import { maxRecordBytes, recordHeadBytes } from "../../../../kv/state/packed/record.ts";
 import { Slab } from "../../../../kv/state/packed/slab.ts";
@@ -31,6 +32,7 @@ for (const leafSize of [4, 16, 64, 512]) {
     const model = new Map<string, number>();
     const sorted = () => [...model].sort(([left], [right]) => left < right ? -1 : 1);
     const ascending = [...new Set(keys)].sort();
+    const checkLeaves = () => map.leaves().forEach(({ parts }) => assertEquals(leafProblem(parts), null));
     const passChecks: (() => void)[] = [];
     for (let round = 0; round < 60; round++) {
       const isShrinking = round % 20 >= 10;
@@ -46,15 +48,18 @@ for (const leafSize of [4, 16, 64, 512]) {
           assertEquals(map.set(key, item), model.get(key));
           model.set(key, item);
         }
+        checkLeaves();
       }
       const share = isShrinking ? 0.02 : random.pick([0.05, 0.5, 1]);
       const added = ascending.slice(random.integer(ascending.length)).slice(0, 300).filter(() => random.chance(share));
       const addedItems = added.map(() => random.pick(items));
       assertEquals(map.setAll(added, addedItems), added.map((key) => model.get(key)));
+      checkLeaves();
       added.forEach((key, at) => model.set(key, addedItems[at]));
       const run = [...model.keys()].sort().slice(random.integer(model.size + 1)).slice(0, isShrinking ? 200 : 3);
       const deleted = [...run.filter(() => random.chance(0.9)), ...run.slice(-2), random.pick(keys)];
       const removed = map.deleteAll(deleted);
+      checkLeaves();
       for (const [at, key] of deleted.entries()) {
         assertEquals(removed[at], model.get(key));
         model.delete(key);
@@ -67,6 +72,7 @@ for (const leafSize of [4, 16, 64, 512]) {
       const pass = map.singlePass(from, until);
       passChecks.push(() => assertEquals([pass.size, [...pass].join()], [expected.length, expected.join()]));
       while (passChecks.length > round % 4) passChecks.splice(random.integer(passChecks.length), 1)[0]?.();
+      checkLeaves();
     }
   });
 }
