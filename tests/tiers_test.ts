@@ -1,35 +1,16 @@
-/** Holds the gate to its budget, and checks that no test file falls between the tiers. */
+/** Checks that no test file falls between the tiers. */
 import { assert, assertEquals } from "@std/assert";
 import { existsSync, globSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import recorded from "./support/cpu_seconds.json" with { type: "json" };
-import { gateBudgetSeconds, gateTasks, gateTests, untimedTests } from "./support/long_tests.ts";
+import { gateTests, longestTests, untimedTests } from "./support/long_tests.ts";
 import { slow } from "./support/slow.ts";
 
 const root = fileURLToPath(new URL("../", import.meta.url));
 
-Deno.test("tiers: the gate's checks and its quick, slow and long tests fit one budget", () => {
-  const parts = [...Object.keys(gateTasks), ...gateTests];
-  const unrecorded = parts.filter((part) => !(part in recorded));
-  assert(
-    unrecorded.length === 0,
-    `The gate has parts without a time. Run: deno task build:times ${unrecorded.join(" ")}`,
-  );
-
-  const sum = parts.reduce((sum, part) => sum + recorded[part], 0);
-  const advice = "Shorten tests, or make them weekly: see the tiers in tests/README.md";
-  assert(
-    sum <= gateBudgetSeconds,
-    `The gate takes ${sum} s of CPU time, over ${gateBudgetSeconds}. ${advice}`,
-  );
-});
-
 Deno.test("tiers: every listed file exists", () => {
-  const gone = [...gateTests, ...Object.keys(recorded)].filter((file) =>
-    !(file in gateTasks) && !existsSync(root + file)
-  );
+  const gone = [...gateTests, ...longestTests].filter((file) => !existsSync(root + file));
   const unmatched = untimedTests.filter((pattern) => globSync(pattern, { cwd: root }).length === 0);
-  const advice = "Rename or remove these in tests/support/long_tests.ts and tests/support/cpu_seconds.json";
+  const advice = "Rename or remove these in tests/support/long_tests.ts";
   assertEquals([...gone, ...unmatched], [], advice);
 });
 

@@ -16,7 +16,7 @@ import { after, allIds, beginsWithTie, contains, entryKeyOf, mayRepeat, type Ran
 import type { Value } from "../client/mod.ts";
 import { maxPageKeys, maxTransactionOperations } from "../limits.ts";
 import { type JsonObject, parseObject } from "../state/collections/index_keys.ts";
-import { jsonBytesOf, RecordPage } from "../state/query/page_size.ts";
+import { jsonBytesOf, PageBudget } from "../state/query/page_size.ts";
 import { type Plan, type Position, PreparedPlan } from "../state/query/plan.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 
@@ -131,7 +131,7 @@ class SelectedRows {
     if (limit === 0) return { page: this.#rows, end: null };
     this.#rows.sort((one, other) => prepared.precedes(one.position, other.position) ? -1 : 1);
     const page: SelectedRow[] = [];
-    const space = RecordPage.of(prepared.plan, this.#handle.records);
+    const space = PageBudget.of(prepared.plan, this.#handle.records);
     for (const row of this.#rows) {
       const json = select === null ? row.value : JSON.stringify(this.recordOf(row));
       if (space.admit(row.position, jsonBytesOf(json))) page.push(row);

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { Rules } from "../state/rules.ts";
+import type { Rules } from "../rules.ts";
 import { rowOf } from "../../raft/legacy/versions.ts";
 
 /** The first cluster version of each rule. */

@@ -11,7 +11,7 @@ import { endOfValues, endsWithId, joined } from "../state/collections/index_keys
 import type { KeptCollection, KeptIndex } from "../state/collections/mod.ts";
 import { valueOf } from "../state/entry.ts";
 import type { ReadableKeys } from "../state/live_keys.ts";
-import { RecordPage } from "../state/query/page_size.ts";
+import { PageBudget } from "../state/query/page_size.ts";
 import { endOfPrefix } from "../values.ts";
 import type { KvAnswer, RangeEntry } from "./answers.ts";
 import { recordsKey } from "./collections.ts";
@@ -128,7 +128,7 @@ export function readRecords(state: ReadableState, it: RecordsQuery): KvAnswer {
     : keys[it.reverse ? "rangeBack" : "range"](from, until);
   const entries: RangeEntry[] = [];
   // Each position is given with `base`, which saves cutting it off.
-  const page = new RecordPage(it.limit, utf8Bytes(records) - utf8Bytes(base));
+  const page = new PageBudget(it.limit, utf8Bytes(records) - utf8Bytes(base));
   let skipped = 0;
   let last: string | null = null;
   let hasMore = false;

@@ -1,14 +1,14 @@
 /**
  * The charges of keys and their values, from cluster version 12 on. Replicated; `memory.ts` has the invariants.
  *
- * An *index entry* is any key that begins with a *stem* (`packed/stems.ts`). Leaves store a stem once, so it is charged once.
+ * An *index entry* is any key that begins with a *stem* (`kv/stems.ts`). Leaves store a stem once, so it is charged once.
  * No set of keys is charged more than before version 12: a stem and its first entry have an overhead of 132, not 144.
  *
  * @module
  */
 import { continueHash, emptyHash, hashUnit, type Value } from "../values.ts";
 import { type BorrowedEntry, IdEntry } from "./entry.ts";
-import { stemLengthOf } from "./stems.ts";
+import { stemLengthOf } from "../stems.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
 
 const keyOverhead = 48;

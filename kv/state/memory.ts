@@ -28,7 +28,7 @@
  * @module
  */
 import { fullBudgetsQuotaBytes } from "../limits.ts";
-import type { Rules } from "./rules.ts";
+import type { Rules } from "../rules.ts";
 import { legacyTextCharge } from "./table_charges.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
 

@@ -18,7 +18,7 @@
  */
 import { isBefore, type PlacedChange, type WatchPosition } from "./change_block.ts";
 import { ChangeIndex, firstWhere, overlaps, type WatchSelection } from "./change_index.ts";
-import { stemLengthOf } from "./stems.ts";
+import { stemLengthOf } from "../stems.ts";
 import { countWork } from "../../raft/common/hooks/work.ts";
 
 /**

@@ -12,7 +12,7 @@ import type { FoundAnswer } from "../../operations/answers.ts";
 import { firstWhere } from "../../state/change_index.ts";
 import type { JsonObject } from "../../state/collections/index_keys.ts";
 import { MemberReader } from "../../state/query/members.ts";
-import { jsonBytesOf, RecordPage } from "../../state/query/page_size.ts";
+import { jsonBytesOf, PageBudget } from "../../state/query/page_size.ts";
 import { type Plan, type Position, PreparedPlan } from "../../state/query/plan.ts";
 import type { Value } from "../../values.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
@@ -143,7 +143,7 @@ export class Rows {
 
   #pageLength(): number {
     const { plan, store } = this.#source;
-    const page = RecordPage.of(plan.plan, store.prefix);
+    const page = PageBudget.of(plan.plan, store.prefix);
     const end = this.#rows.findIndex(({ position, jsonBytes }) => !page.admit(position, jsonBytes));
     return end < 0 ? this.#rows.length : end;
   }

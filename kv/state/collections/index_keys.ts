@@ -49,7 +49,7 @@ export interface IndexEntry {
 /** A parsed record. */
 export type JsonObject = Record<string, unknown>;
 
-/** A value that an index can hold. */
+/** A value that an index can hold. They sort in this order: null, false, true, numbers, strings. */
 export type IndexValue = string | number | boolean | null;
 
 /** With this limit, the keys of 1,000 records fit into a `getMany`. */

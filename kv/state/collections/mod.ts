@@ -40,7 +40,7 @@ import { keysOnlyCodec } from "../packed/codecs.ts";
 import { packedMap } from "../packed/packed_map.ts";
 import { Work } from "./work.ts";
 import { endOfPrefix, type Value } from "../../values.ts";
-import type { Rules } from "../rules.ts";
+import type { Rules } from "../../rules.ts";
 import type { OrderedMapView } from "../../../raft/common/containers/ordered_map.ts";
 
 /** An index, prepared for use. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { stemLengthOf } from "../stems.ts";
+import { stemLengthOf } from "../../stems.ts";
 import { codeSize } from "./key_code.ts";
 import {
   emptyPrefix,

@@ -28,7 +28,7 @@ import {
   writeSlot,
 } from "./record.ts";
 import type { Slab } from "./slab.ts";
-import { stemLengthOf } from "../stems.ts";
+import { stemLengthOf } from "../../stems.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 
 /** Converts between items and their bytes in a record. It need not store what it can derive from the entry's key. */

@@ -19,7 +19,7 @@ const thresholds = defineThresholds("kvFoundPage", {
 });
 
 /** A page that is being filled. A record counts with its position, its JSON, and the bytes that all records share. */
-export class RecordPage {
+export class PageBudget {
   readonly #limit: number;
   readonly #extraBytes: number;
   readonly #space = new PageSpace(thresholds.bytes);
@@ -31,9 +31,9 @@ export class RecordPage {
   }
 
   /** Returns the page of a plan. `records` is `NAME/`, which some answers repeat for each record. */
-  static of({ limit, prefixes }: Plan, records: string): RecordPage {
+  static of({ limit, prefixes }: Plan, records: string): PageBudget {
     const longestPrefixBytes = prefixes.reduce((max, prefix) => Math.max(max, utf8Bytes(prefix)), 0);
-    return new RecordPage(limit, utf8Bytes(records) + longestPrefixBytes);
+    return new PageBudget(limit, utf8Bytes(records) + longestPrefixBytes);
   }
 
   /** Whether the page admits no further record. */

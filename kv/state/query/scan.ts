@@ -6,7 +6,7 @@
  */
 import { costs, Matcher } from "./matcher.ts";
 import { type KeyRange, MergedRanges, RangeCursor, rangesOf } from "./merge.ts";
-import { jsonBytesOf, RecordPage } from "./page_size.ts";
+import { jsonBytesOf, PageBudget } from "./page_size.ts";
 import { type Plan, type Position, PreparedPlan } from "./plan.ts";
 import type { Source } from "./source.ts";
 import type { Value } from "../../values.ts";
@@ -111,7 +111,7 @@ export class Scan {
     const records: FoundRecord[] = [];
     let count = 0;
     // A live query ends the page itself, so it may get more records, but never fewer.
-    const page = this.#hasSpare ? new RecordPage(limit, 0) : RecordPage.of(prepared.plan, this.#source.prefix);
+    const page = this.#hasSpare ? new PageBudget(limit, 0) : PageBudget.of(prepared.plan, this.#source.prefix);
     let spareCount = Number(this.#hasSpare);
     let previous: Position | null = null;
     let cursor: Position | null = null;

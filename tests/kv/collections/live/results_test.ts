@@ -80,7 +80,7 @@ test("a live page reads the rows again that it has dropped", async (users, world
 });
 
 test("a live page that ends at its size reads only when a further record may fit", async (users, world) => {
-  using _ = setThresholds({ "kvFoundPage.bytes": 250 });
+  using _ = setThresholds({ "kvFoundPage.bytes": 270 });
   const writer = usersOf(world.clerkOn("writer"));
   await writer.insertMany(numbers(6).map((n) => user(n)));
   await writer.sync();
@@ -194,3 +194,22 @@ slow.test("collections: a live result ends at 4 MiB, as a page does", () =>
     await put("0", 1_000);
     await check("0,a,b,c");
   }));
+
+test("list, live and a transaction end a page at the same record, whichever executor runs", async (users, world) => {
+  await users.insertMany(numbers(6).map((n) => user(n)));
+  await users.sync();
+  const idsOf = ({ records }) => records.map(({ id }) => id);
+  const lengths = new Set();
+  for (let bytes = 100; bytes < 400; bytes += 7) {
+    using _ = setThresholds({ "kvFoundPage.bytes": bytes });
+    for (const query of [{}, { index: "email" }, { index: "byTeam" }, { index: "byTeam", equals: ["red"] }]) {
+      const listed = idsOf(await users.list(query));
+      await using live = users.live(query);
+      assertEquals(await nextIds(live), listed, JSON.stringify([bytes, query]));
+      assertEquals(idsOf(await users.list({ ...query, where: { team: "red" } })), listed);
+      assertEquals(idsOf(await transact(world.clerk, (tx) => users.list({ ...query, tx }))), listed);
+      lengths.add(listed.length);
+    }
+  }
+  assert(lengths.size >= 3);
+});

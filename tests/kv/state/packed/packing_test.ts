@@ -3,7 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { type PackedMap, packedMap } from "../../../../kv/state/packed/packed_map.ts";
 import { Slab } from "../../../../kv/state/packed/slab.ts";
-import { stemLengthOf } from "../../../../kv/state/stems.ts";
+import { stemLengthOf } from "../../../../kv/stems.ts";
 import { utf8Bytes } from "../../../../raft/common/encoding/fields.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
 

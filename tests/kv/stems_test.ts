@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { stemLengthOf } from "../../../kv/state/stems.ts";
+import { stemLengthOf } from "../../kv/stems.ts";
 
 Deno.test("stemLengthOf: a stem has a name and a tag within their limits", () => {
   for (const stem of ["a@i/0/", "orgs/é/users@i/k3x9a0qz/", `${"n".repeat(512)}@i/z9/`, `${"я".repeat(256)}@i/a/`]) {

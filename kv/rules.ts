@@ -7,25 +7,25 @@
 
 /** In the current version, each of these is true. */
 export interface Rules {
-  /** A key's TTL keeps running while cluster time jumps, as it does after downtime; see `expiries.ts`. */
+  /** A key's TTL keeps running while cluster time jumps, as it does after downtime; see `state/expiries.ts`. */
   readonly ttlsCountDowntime: boolean;
-  /** Reads and writes treat an expired key as missing, even before it is deleted; see `expiries.ts`. */
+  /** Reads and writes treat an expired key as missing, even before it is deleted; see `state/expiries.ts`. */
   readonly hidesExpiredKeys: boolean;
-  /** The memory of locks, waiters and leases is limited; see `memory.ts`. */
+  /** The memory of locks, waiters and leases is limited; see `state/memory.ts`. */
   readonly limitsCoordination: boolean;
-  /** A lock's queue may hold a turn for clients that poll; see `locks.ts`. */
+  /** A lock's queue may hold a turn for clients that poll; see `state/locks.ts`. */
   readonly hasPollingTurns: boolean;
   /** Idempotency records leave space for other writes, and renewals have none; see `kv/operations/idempotent.ts`. */
   readonly limitsRecords: boolean;
   /** A restore or a recovery repeats no key version that it may have lost; see `Store.versionFloor`. */
   readonly skipsLostVersions: boolean;
-  /** The store keeps the indexes of collections; see `collections/`. */
+  /** The store keeps the indexes of collections; see `state/collections/`. */
   readonly hasCollections: boolean;
-  /** A collection deletes no key that is not its own; see `collections/mod.ts`. */
+  /** A collection deletes no key that is not its own; see `state/collections/mod.ts`. */
   readonly sparesForeignKeys: boolean;
-  /** Long integers that only a unique index cannot tell apart are no duplicates; see `indexing/long_integers.ts`. */
+  /** Long integers that only a unique index cannot tell apart are no duplicates; see `state/indexing/long_integers.ts`. */
   readonly comparesAllDigits: boolean;
-  /** One walk over the records fills several indexes; see `indexing/build.ts`. */
+  /** One walk over the records fills several indexes; see `state/indexing/build.ts`. */
   readonly joinsBuilds: boolean;
   /** Deleting the prefix `NAME/` keeps the queue NAME; see `kv/operations/delete_prefix.ts`. */
   readonly keepsQueues: boolean;

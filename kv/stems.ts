@@ -1,10 +1,10 @@
 /**
- * Recognizes the entries of an index by their keys alone; see `collections/index_keys.ts`. Replicated, because
+ * Recognizes the entries of an index by their keys alone; see `state/collections/index_keys.ts`. Replicated, because
  * charges depend on it.
  *
  * @module
  */
-import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
+import { utf8Bytes } from "../raft/common/encoding/fields.ts";
 
 /** The limits of `NAME` and `TAG`. They bound the stem, of which each leaf has a copy. */
 const maxNameBytes = 512;
