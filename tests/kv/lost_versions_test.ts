@@ -1,7 +1,6 @@
 /** After a restore or a recovery, no write repeats a key version of the lost writes. */
 import { assertEquals, assertGreater, assertLess } from "@std/assert";
 import { KvMachine } from "../../kv/machine/machine.ts";
-import { firstVersions } from "../../kv/legacy/versions.ts";
 import { Clerk, type ShardClerk, step } from "../../mod.ts";
 import { maxCounter } from "../../raft/common/encoding/fields.ts";
 import { restoreBackup } from "../../raft/rsm/admin/backup.ts";
@@ -9,9 +8,10 @@ import { recoverDataDirectory } from "../../raft/rsm/admin/disk.ts";
 import { Sessions } from "../../raft/rsm/service/server/sessions.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 import { dataDir, RecoveryHosts } from "../simulation/recoveries/machines.ts";
-import { importOldestPeer } from "../support/oldest_peer.ts";
+import { importLastRelease } from "../support/last_release.ts";
 import { slow } from "../support/slow.ts";
 import { inWorld, numberOf } from "./shards/in_world.ts";
+import { currentVersion } from "../../raft/core/version.ts";
 
 type Client = Clerk | ShardClerk;
 
@@ -60,7 +60,7 @@ async function loseWritesTwice({ connect, save, reload }: Store): Promise<void> 
 }
 
 async function inPlainStore(loss: "restore" | "recovery", isOld = false): Promise<void> {
-  const release = isOld ? await importOldestPeer() : null;
+  const release = isOld ? await importLastRelease() : null;
   using simulation = new Simulation({ seed: 1 });
   const machines = new RecoveryHosts(simulation, 1, { timing, maxRaftState: 1_000 });
   const { startServer } = machines;
@@ -103,7 +103,8 @@ async function inPlainStore(loss: "restore" | "recovery", isOld = false): Promis
 
 Deno.test("lost key versions: a restore repeats none", () => inPlainStore("restore"));
 slow.test("lost key versions: a recovery repeats none", () => inPlainStore("recovery"));
-slow.test("lost key versions: a restore of 0.15.0's backup repeats none", () => inPlainStore("restore", true));
+slow.test("lost key versions: a restore of the last release's backup repeats none", () =>
+  inPlainStore("restore", true));
 
 for (const loss of ["restore", "recovery"]) {
   slow.test(`lost key versions: a ${loss} of a sharded store repeats none`, () =>
@@ -144,6 +145,6 @@ Deno.test("lost key versions: a new cluster's snapshot is not taken for a backup
   const restoring = sessions.restoring();
   for (const slice of saved.slices()) restoring.push(slice);
   restoring.end();
-  sessions.usesVersion(firstVersions.skipsLostVersions);
+  sessions.usesVersion(currentVersion);
   assertEquals(restored.state.store.versionFloor, 0);
 });

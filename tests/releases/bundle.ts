@@ -1,5 +1,5 @@
 /**
- * Loads the code of a release from its bundle, `VERSION/bundle.js.gz`.
+ * Loads the code of the last release from its bundle, `VERSION/bundle.js.gz`.
  *
  * @module
  */
@@ -10,9 +10,9 @@ import { archiveOf, lastRelease } from "./releases.ts";
 export type Bundle = Pick<typeof import("../../mod.ts"), "Clerk" | "KvServer">;
 
 /** Unpacks the bundle into a directory, and returns the URL of the module. */
-export async function unpackBundle(directory: string, release: string = lastRelease): Promise<string> {
-  const packed = await Deno.open(archiveOf(release, "bundle.js.gz"));
-  const url = pathToFileURL(`${directory}/${release}.js`);
+export async function unpackBundle(directory: string): Promise<string> {
+  const packed = await Deno.open(archiveOf(lastRelease, "bundle.js.gz"));
+  const url = pathToFileURL(`${directory}/${lastRelease}.js`);
   await Deno.writeFile(url, packed.readable.pipeThrough(new DecompressionStream("gzip")));
   return url.href;
 }

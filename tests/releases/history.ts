@@ -4,9 +4,12 @@
  * @module
  */
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdirSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import type * as collections from "../../kv/collections/mod.ts";
+import type { ReleaseModule } from "../support/last_release.ts";
 import { commits } from "./releases.ts";
 
 export const root: string = fileURLToPath(new URL("../..", import.meta.url));
@@ -46,4 +49,17 @@ export function sourcesOf(release: string, parent: string): string {
   mkdirSync(directory);
   checkOut(root, commitOf(release), ["mod.ts", "raft", "kv", "mapreduce"], directory);
   return pathToFileURL(directory).href;
+}
+
+/** Loads a release from 0.15.0 on, with its collections, to write old data in a simulation. Call it outside one. */
+export async function importSources(release: string): Promise<ReleaseModule & typeof collections> {
+  const parent = mkdtempSync(join(tmpdir(), "balsa-release-"));
+  addEventListener("unload", () => rmSync(parent, { recursive: true }));
+  const sources = sourcesOf(release, parent);
+  // The release has its own class for a closed port, and would take the simulator's for silence.
+  const { ConnectionRefusedError } = await import(`${sources}/raft/common/ports/network.ts`);
+  Object.defineProperty(ConnectionRefusedError, Symbol.hasInstance, {
+    value: (error?: Error) => error?.name === "ConnectionRefusedError",
+  });
+  return { ...await import(`${sources}/mod.ts`), ...await import(`${sources}/kv/collections/mod.ts`) };
 }

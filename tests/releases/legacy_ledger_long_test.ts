@@ -1,4 +1,4 @@
-/** Before cluster version 12, a store must equal that of release 0.16.0, whose members may run beside it. */
+/** Before cluster version 12, a store must equal that of release 0.16.0, whose logs it replays. */
 import { assert } from "@std/assert";
 import { Buffer } from "node:buffer";
 import { KvMachine } from "../../kv/machine/machine.ts";

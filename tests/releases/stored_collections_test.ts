@@ -58,23 +58,6 @@ for (const { name: release } of releases.slice(releases.findIndex(({ name }) => 
   });
 }
 
-slow.test("data of 0.15.0: a collection waits for the switch, which repairs what edits had spoiled", async () => {
-  await using data = await StoredData.of("0.15.0", { laterMs: 3_600_000 });
-  const { dataDir, platform } = await data.soleNodeIn("collections", "n1", 1);
-  {
-    const node = { dataDir, platform, upgradeAfterMs: Infinity };
-    await using server = await balsa.KvServer.start({ ...node, listen: "none", onEvent() {} });
-    await using clerk = server.clerk();
-    await assertRejects(() => collection(clerk, name, ready).insert({}), Error, "upgrade");
-    // One record has no entries, as if the shell had put it. Another's entries remain, as if the shell had deleted it.
-    for await (const { key, value } of clerk.scan({ prefix: `${name}@i/` })) {
-      if (value === awkward[3]!.id) await clerk.delete(key);
-      if (value === awkward[4]!.id) await clerk.put(`${key}x`, "deleted");
-    }
-  }
-  await checkCollection({ dataDir, platform });
-});
-
 slow.test("data of this code: a collection keeps its records and indexes", async () => {
   using stack = new DisposableStack();
   const out = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));

@@ -4,13 +4,13 @@ import { Simulation } from "../../raft/testing/mod.ts";
 import { anonymousHello, encodeHello } from "../../raft/wire/hello.ts";
 import { leaderTarget } from "../../raft/wire/relay_hello.ts";
 import { nodeKey } from "../support/node_key.ts";
-import { importBundle, type ReleaseModule } from "../support/oldest_peer.ts";
+import { importLastRelease } from "../support/last_release.ts";
 import { reachingOnly } from "../support/relays.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";
 import { slow } from "../support/slow.ts";
 
 slow.test("tokens: a cluster of 0.17.0 upgrades node by node, and a new client never sends its token", async () => {
-  const release = await importBundle<ReleaseModule>("0.17.0", "bundle.js.gz");
+  const release = await importLastRelease();
   using simulation = new Simulation({ seed: 1, guard: false });
   await simulation.run(async () => {
     const cluster = new KvCluster(simulation, { nodeKey });

@@ -15,7 +15,7 @@ import { Clerk, KvServer, replicate } from "../../mod.ts";
 import { oldestDeno } from "../../raft/server/open.ts";
 import { RealFileSystem } from "../../raft/common/platform/real_file_system.ts";
 import { runCrashCampaign } from "../campaigns/crash_campaign.ts";
-import { archiveOf, oldestPeer } from "../releases/releases.ts";
+import { archiveOf, lastRelease } from "../releases/releases.ts";
 import { avoidingDefaultPort } from "../support/default_port.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { CommandLine, runProgram } from "../support/command_line.ts";
@@ -97,9 +97,9 @@ async function install(): Promise<void> {
     await Deno.writeTextFile(program, `#!/bin/sh\nexec ${command} "$@"\n`, { mode: 0o755 });
   }
   await bundleSuites(["contracts.ts", "seeds.ts"], work);
-  // The bundled scenarios look for 0.15.0 beside their own file.
-  await Deno.mkdir(`${work}/${oldestPeer}`);
-  await Deno.copyFile(archiveOf(oldestPeer, "bundle.js.gz"), `${work}/${oldestPeer}/bundle.js.gz`);
+  // The bundled scenarios look for the last release beside their own file.
+  await Deno.mkdir(`${work}/${lastRelease}`);
+  await Deno.copyFile(archiveOf(lastRelease, "bundle.js.gz"), `${work}/${lastRelease}/bundle.js.gz`);
   await build({
     ...forNode,
     entryPoints: [

@@ -19,7 +19,7 @@ import type { NodeEvent } from "../../raft/common/monitoring/events.ts";
 import { openSnapshot } from "../../raft/common/encoding/snapshot_header.ts";
 import { fetchView } from "../../raft/rsm/service/client/view_fetch.ts";
 import type { KillOptions, Simulation } from "../../raft/testing/mod.ts";
-import type { ReleaseModule } from "./oldest_peer.ts";
+import type { ReleaseModule } from "./last_release.ts";
 
 /** Options of {@link ShardedWorld}. */
 export interface ShardedWorldOptions {

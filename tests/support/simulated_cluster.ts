@@ -6,7 +6,7 @@
 import { Clerk, type ClerkOptions, KvServer, type KvServerOptions } from "../../kv/mod.ts";
 import type { NodeOptions, Platform } from "../../raft/mod.ts";
 import type { KillOptions, Simulation } from "../../raft/testing/mod.ts";
-import type { ReleaseModule } from "./oldest_peer.ts";
+import type { ReleaseModule } from "./last_release.ts";
 import { until } from "./until.ts";
 
 /** The methods that a cluster needs from its servers. */
@@ -22,7 +22,7 @@ export interface ServerKind<S extends Server, Options, Client, ClientOptions> {
 
 /**
  * Overrides for the options of a server. `version` is the highest cluster version that it supports. One below
- * `minWireVersion` needs the last `release`. `heapLimitBytes` determines its quota.
+ * `minWireVersion` needs a `release` that serves it. `heapLimitBytes` determines its quota.
  */
 export type StartOptions<Options> = Partial<Options> & Partial<NodeOptions> & {
   readonly version?: number | undefined;

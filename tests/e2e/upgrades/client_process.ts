@@ -17,10 +17,9 @@ const longestCallMs = 5_000;
  * The program of a client process. Arguments: `NAME SERVERS HOLDER_FILE`. Each Clerk appends to its own key and
  * verifies that it reads back each append exactly once. Each Clerk also appends to shared keys. Two more Clerks take
  * turns at a lock. The holder creates HOLDER_FILE and removes it before releasing the lock, so a second holder would
- * find the file. The process prints the number of completed calls, and exits when its input closes. It
- * takes the lock only once the last server has the cluster version `locksSince`.
+ * find the file. The process prints the number of completed calls, and exits when its input closes.
  */
-export const clientProgram = (release: string, locksSince: number): string => `
+export const clientProgram = (release: string): string => `
 import { Clerk, Lock } from "${release}";
 const [name, servers, holderFile] = Deno.args;
 let [calls, turns, longestMs, isOver] = [0, 0, 0, false];
@@ -51,7 +50,6 @@ const run = async (key) => {
 const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const contend = async () => {
   await using clerk = new Clerk(servers.split(","), { timeoutMs });
-  while ((await clerk.status(servers.split(",").at(-1))).clusterVersion < ${locksSince}) await pause(50);
   for (; !isOver; turns++) {
     const held = await new Lock(clerk, "job", { leaseMs: 30_000 }).acquire();
     // This throws if another client holds the lock.

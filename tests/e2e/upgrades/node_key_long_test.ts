@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk, MembersClient, realPlatform, TokensClient } from "../../../mod.ts";
 import { callsGranted } from "../../raft/members/shared/anonymous_caller.ts";
-import { unpackBundle } from "../../releases/bundle.ts";
+import { needingHistory, sourcesOf } from "../../releases/history.ts";
 import { balsa, Machines } from "../../support/machines.ts";
 import { runScript } from "../../support/script.ts";
 import { until } from "../../support/until.ts";
@@ -34,70 +34,42 @@ const server = await KvServer.start(nodeFromEnv());
 Deno.addSignalListener("SIGTERM", () => server.close().then(() => Deno.exit(0)));
 `;
 
-Deno.test("node key: a cluster with tokens upgrades from 0.16.0 under load, goes back, and then demands the proof", async () => {
-  await using machines = new Machines("n1", "n2", "n3");
-  const { ids, addresses, directory } = machines;
-  const release = await unpackBundle(directory, "0.16.0");
-  await Deno.writeTextFile(`${directory}/earlier.ts`, earlierNode(release));
-  let env: Record<string, string> = {};
-  const startEarlier = (id: string): void => {
+needingHistory("0.16.0").test(
+  "node key: a cluster of 0.16.0 with tokens upgrades at once, and demands the proof",
+  async () => {
+    await using machines = new Machines("n1", "n2", "n3");
+    const { ids, addresses, directory } = machines;
+    const release = `${sourcesOf("0.16.0", directory)}/mod.ts`;
+    await Deno.writeTextFile(`${directory}/earlier.ts`, earlierNode(release));
     const [, BALSA_PEERS = ""] = machines.peersFlag(ids);
-    const own = { BALSA_ID: id, BALSA_LISTEN: machines.peers[id]!, BALSA_DATA: machines.dataDir(id), BALSA_PEERS };
-    machines.spawn(id, { args: [...denoRun, `${directory}/earlier.ts`], env: { ...own, ...env } });
-  };
-  const startNow = (id: string): void => machines.start(id, { env });
-  ids.forEach(startEarlier);
-  await using anyone = new TokensClient(addresses, { timeoutMs });
-  const token = await anyone.add(ops);
-  const strangerGets = () => callsGranted(realPlatform, addresses, { hello: { nodeId: "anybody" } });
-  assert((await strangerGets()).includes("get"), "0.16.0 believes the claim");
-
-  const { Clerk: EarlierClerk } = await import(release);
-  await using earlierClerk: Clerk = new EarlierClerk(addresses, { token, timeoutMs });
-  await using clerk = new Clerk(addresses, { token, timeoutMs });
-  const counts: number[] = [];
-  let isOver = false;
-  const load = Promise.all([clerk, earlierClerk].map(async (client) => {
-    while (!isOver) counts.push(await client.increment("count"));
-  }));
-  const untilProgress = (): Promise<unknown> => {
-    const goal = counts.length + 20;
-    return Promise.race([load, until("more writes", () => counts.length >= goal, { timeoutMs })]);
-  };
-  const deploy = async (start: (id: string) => void): Promise<void> => {
     for (const id of ids) {
-      await machines.stop(id);
-      start(id);
-      await untilReady(machines, id);
-      await untilProgress();
+      const env = { BALSA_ID: id, BALSA_LISTEN: machines.peers[id]!, BALSA_DATA: machines.dataDir(id), BALSA_PEERS };
+      machines.spawn(id, { args: [...denoRun, `${directory}/earlier.ts`], env });
     }
-  };
-  try {
-    await untilProgress();
-    await machines.stop("n1");
-    startNow("n1");
+    const earlier: typeof import("../../../mod.ts") = await import(release);
+    await using anyone = new earlier.TokensClient(addresses, { timeoutMs });
+    const token = await anyone.add(ops);
+    await using earlierClerk = new earlier.Clerk(addresses, { token, timeoutMs });
+    await earlierClerk.put("key", "before");
+    await until("n1 to have the token", async () => {
+      await using reader = new earlier.Clerk([machines.peers.n1!]);
+      return await reader.get("key", { consistency: "stale" }).then(() => false, ({ code }) => code === "forbidden");
+    }, { timeoutMs });
+    await machines.stop(...ids);
+
+    machines.start("n1");
     const refusal = await machines.exited("n1");
     assertEquals(refusal.code, 2, refusal.log);
     assertStringIncludes(refusal.log, "`balsa node-key node.key`");
-    startEarlier("n1");
-    await untilReady(machines, "n1");
 
-    env = await followKeyAdvice(guide, machines);
-    for (const start of [startNow, startEarlier, startNow]) await deploy(start);
-    const members = new MembersClient(addresses, { token, timeoutMs });
-    assertEquals((await members.upgradeStatus()).clusterVersion, 11);
-    assertEquals(await members.finishUpgrade(), 12);
-    await untilProgress();
-    assertEquals(await strangerGets(), []);
-    await deploy(startNow);
-    assertEquals(await strangerGets(), []);
-  } finally {
-    isOver = true;
-    await load;
-  }
-  assertEquals(counts.toSorted((one, other) => one - other), counts.map((_, at) => at + 1));
-  assertEquals(await clerk.get("count"), String(counts.length));
-});
+    const env = await followKeyAdvice(guide, machines);
+    for (const id of ids) machines.start(id, { env });
+    for (const id of ids) await untilReady(machines, id);
+    await using clerk = new Clerk(addresses, { token, timeoutMs });
+    assertEquals(await clerk.get("key"), "before");
+    assertEquals(await callsGranted(realPlatform, addresses, { hello: { nodeId: "anybody" } }), []);
+  },
+);
 
 Deno.test("node key: the refusals of token add and of a start advise what works", async () => {
   await using machines = new Machines("n1", "n2");

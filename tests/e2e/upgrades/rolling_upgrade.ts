@@ -54,10 +54,10 @@ export class RollingUpgrade implements AsyncDisposable {
     for (const id of this.nodes.ids) await this.#untilReady(id);
   }
 
-  /** Starts a client process of `earlier`, and one of this code, which locks from cluster version `locksSince` on. */
-  async startClients(earlier: string, { locksSince = 0 } = {}): Promise<void> {
+  /** Starts a client process of `earlier`, and one of this code. */
+  async startClients(earlier: string): Promise<void> {
     const { directory, addresses } = this.nodes;
-    const programs = { earlier: clientProgram(earlier, 0), now: clientProgram(now, locksSince) };
+    const programs = { earlier: clientProgram(earlier), now: clientProgram(now) };
     for (const [name, program] of Object.entries(programs)) {
       const path = `${directory}/${name}_clients.ts`;
       await Deno.writeTextFile(path, program);

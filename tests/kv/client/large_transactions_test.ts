@@ -5,9 +5,6 @@ import { branchesOf } from "../../../kv/client/transactions/transaction.ts";
 import { ClerkError, step } from "../../../mod.ts";
 import { CallOrder } from "../../../raft/rsm/service/client/order/call_order.ts";
 import { Claim } from "../../../raft/rsm/service/client/order/claims.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
-import { importOldestPeer } from "../../support/oldest_peer.ts";
-import { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 import { inQueueWorld, numbers } from "./queue/world.ts";
 
@@ -42,26 +39,6 @@ slow.test("the results of many large transactions evict no session of a small st
     const outcomes = await Promise.all(numbers(30).map((at) => run(at).then(() => "ok", ({ code }) => code)));
     assertEquals(new Set(outcomes), new Set(["ok"]));
   }));
-
-slow.test("an older cluster refuses large transactions with the upgrade step, and serves the calls beside them", async () => {
-  const release = await importOldestPeer();
-  using simulation = new Simulation({ seed: 1 });
-  const cluster = new KvCluster(simulation, { size: 1, upgradeAfterMs: Infinity });
-  await simulation.run(async () => {
-    await cluster.startAll({ release, version: 10 });
-    const clerk = cluster.client();
-    async function assertAdvice(text: string): Promise<void> {
-      const calls = [129, 10_000, 10_000, 128].map((count) => clerk.txn(increments(count, "n")));
-      await Promise.all(calls.slice(0, 3).map((call) => assertRejects(() => call, ClerkError, text)));
-      await calls[3];
-    }
-    await assertAdvice("runs an older release, so upgrade it");
-    await cluster.stopAll();
-    await cluster.startAll();
-    await assertAdvice("balsa upgrade finish");
-    assertEquals(await clerk.get("n"), "256");
-  }, { timeoutMs: 300_000 });
-});
 
 Deno.test("a call that waits for many others checks each of them a few times", () => {
   const order = new CallOrder();

@@ -3,9 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import { ConnectClient } from "../../../kv/connect/http.ts";
 import type { Check } from "../../../kv/state/open_kv/messages.ts";
 import { Simulation } from "../../../raft/testing/simulation.ts";
-import { importOldestPeer } from "../../support/oldest_peer.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
-import { slow } from "../../support/slow.ts";
 import { bytesOf, mutation, write } from "./store.ts";
 
 /** Returns the versions of the keys if one differs from `unless`; otherwise none. */
@@ -56,19 +54,5 @@ Deno.test("KV Connect: a watch at a follower that lags does not go back to an ol
     simulation.network.heal();
     const { version } = await set(writer, "a");
     assertEquals(await versions, [version]);
-  });
-});
-
-slow.test("KV Connect: a watch polls the servers of 0.15.0", async () => {
-  const release = await importOldestPeer();
-  using simulation = new Simulation({ seed: 3 });
-  await simulation.run(async () => {
-    const cluster = new KvCluster(simulation, { release });
-    await cluster.startAll();
-    await using client = new ConnectClient(cluster.addresses, cluster.platform());
-    const seen = await set(client, "a");
-    assertEquals(await changed(client, seen), []);
-    const { version } = await set(client, "a");
-    assertEquals(await changed(client, seen), [version]);
   });
 });

@@ -5,9 +5,7 @@ import { WaitingScans } from "../../../kv/machine/scans.ts";
 import type { KeyCalls } from "../../../mod.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import { addToken } from "../../simulation/operations/administration.ts";
-import { importBundle, type ReleaseModule } from "../../support/oldest_peer.ts";
 import { simulatedTests } from "../../support/simulate.ts";
-import { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 import { inQueueWorld } from "../client/queue/world.ts";
@@ -21,7 +19,6 @@ const test = simulatedTests({
   cost: { unitMs: 0.1, maxTurnUnits: Infinity },
 });
 
-const release = await importBundle<ReleaseModule>("0.16.0", "bundle.js.gz");
 const even = { where: { isEven: true } };
 const itemsOf = (clerk: KeyCalls) => collection(clerk, "{q}/items");
 
@@ -88,7 +85,7 @@ test("a timeout and an abort end the call with their own codes", async (cluster,
   const startMs = clock.monotonicMs();
   const error = await errorOf(items.count({ ...even, timeoutMs: 40 }));
   assertStringIncludes(error.message, "narrow it with an index");
-  assertEquals([error.code, Math.round(clock.monotonicMs() - startMs)], ["timeout", 40]);
+  assertEquals([error.code, Math.floor(clock.monotonicMs() - startMs)], ["timeout", 40]);
   const controller = new AbortController();
   const counting = outcomeOf(items.count({ ...even, signal: controller.signal }));
   await sleep(clock, 30);
@@ -187,37 +184,3 @@ for (const sliceWork of [2, 16_000]) {
     }
   });
 }
-
-slow(test)("nodes of 0.16.0 refuse it alone, and an upgraded leader answers", {
-  size: 3,
-  start: (simulation, options) => new KvCluster(simulation, options),
-}, async (cluster) => {
-  await cluster.startAll({ release });
-  await using clerk = cluster.client();
-  const items = await filled(clerk);
-  for (const consistency of ["linearizable", "stale"] as const) {
-    const [before, error, after] = await Promise.all([
-      items.get("0", { consistency }),
-      errorOf(items.count({ ...even, consistency })),
-      items.get("1", { consistency }),
-    ]);
-    assertStringIncludes(error.message, "older release, so upgrade it");
-    assertEquals([before?.id, after?.id], ["0", "1"]);
-  }
-  // The last old node is a follower, and the first that a new client asks.
-  const [old, ...others] = cluster.ids;
-  for (const id of others) {
-    await cluster.stop(id);
-    await cluster.start(id);
-    await clerk.put("restarted", id);
-  }
-  await cluster.stop(old);
-  await clerk.put("stopped", old);
-  await cluster.start(old, { release });
-  await using next = cluster.client("next", {}, [cluster.address(old)]);
-  await next.get("stopped");
-  assertEquals(
-    [await itemsOf(next).count(even), await itemsOf(next).count({ ...even, consistency: "stale" })],
-    [50, 50],
-  );
-});

@@ -7,7 +7,8 @@ import { StateError } from "../../../raft/replicate/state/copy.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 import { slow } from "../../support/slow.ts";
-import { importOldestPeer } from "../../support/oldest_peer.ts";
+import { failingOn } from "../../releases/old_disks/programs.ts";
+import { restoreOldDisks } from "../../releases/old_disks/restore.ts";
 
 interface Transfer {
   readonly from: string;
@@ -117,28 +118,17 @@ Deno.test("replicate: an aborted first read does not fail other calls", async ()
 });
 
 slow.test("replicate: replicas do not diverge if a command throws a different error message on each of them", async () => {
-  const release = await importOldestPeer();
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const stops: unknown[] = [];
-    const commandsOf = (id: string) => ({
-      fail(): void {
-        throw new TypeError(`the message of ${id}`);
-      },
-    });
     const cluster = new AppCluster(simulation, {
       state: () => ({}),
-      commands: commandsOf(""),
+      commands: failingOn(""),
       onStopped: (error) => error !== null && stops.push(error),
     });
     // In cluster version 3, every replica runs the command. From version 4 on, only the leader runs it.
-    const [old] = await cluster.startAll({ release, version: 3 });
-    // Make enough calls to pass two checkpoints, at which the nodes compare their states.
-    for (let call = 0; call < 600; call++) {
-      await assertRejects(() => old?.call.fail() ?? Promise.resolve(), release.CommandError);
-    }
-    for (const id of cluster.ids) cluster.kill(id);
-    const nodes = await Promise.all(cluster.ids.map((id) => cluster.start(id, { commands: commandsOf(id) })));
+    await restoreOldDisks(simulation, "failed calls, version 3");
+    const nodes = await Promise.all(cluster.ids.map((id) => cluster.start(id, { commands: failingOn(id) })));
     await assertRejects(() => cluster.server("n1").call.fail(), CommandError);
     for (const node of nodes) await node.read(() => null);
     assertEquals(stops, []);

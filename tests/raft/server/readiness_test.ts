@@ -7,7 +7,8 @@ import { defaultTiming } from "../../../raft/node/contracts/timing.ts";
 import { simulate, simulatedTests } from "../../support/simulate.ts";
 import type { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
-import { importOldestPeer } from "../../support/oldest_peer.ts";
+import { QuotaPolicy } from "../../../kv/server/quota.ts";
+import { stub } from "@std/testing/mock";
 
 const defaults = {
   limitMs: 300_000,
@@ -111,19 +112,17 @@ slow(test)("readiness: a leader that cannot commit is not ready", async (cluster
 });
 
 slow.test("readiness: a store above its quota is ready but degraded, and its warning ends with that", async () => {
-  const release = await importOldestPeer();
-  await simulate({ ...defaults, size: 1, quotaBytes: 2 ** 20 }, async (cluster) => {
-    await cluster.stop("n1");
-    await cluster.start("n1", { release, version: 6, dataDir: "/old" });
-    // The size of this value doubles when the quota begins to count memory.
-    await new release.Clerk(cluster.addresses, cluster.platform()).put("wide", "€".padEnd(600_000, "x"));
-    await cluster.stop("n1");
-    const server = await cluster.start("n1", { dataDir: "/old" });
+  await simulate({ ...defaults, size: 1, quotaBytes: 2 ** 21 }, async (cluster) => {
     const clerk = cluster.client();
+    for (const key of ["first", "second"]) await clerk.put(key, "x".repeat(600_000));
+    await cluster.stop("n1");
+    // As if these writes had overtaken the proposal of a lower quota.
+    using _next = stub(QuotaPolicy.prototype, "next", () => 2 ** 20);
+    const server = await cluster.start("n1", { quotaBytes: 2 ** 20 });
     await cluster.until("the warning", () => server.status().concerns.length === 1, 20_000);
     assertEquals(reasonOf(cluster, "n1"), "");
     assertStringIncludes(server.status().degraded ?? "", "holds 1.1 MiB, above its quota of 1.0 MiB");
-    await clerk.delete("wide");
+    await clerk.delete("first");
     assertEquals(server.status().degraded, undefined);
     await cluster.until("the warning to end", () => server.status().concerns.length === 0, 6_000);
   });

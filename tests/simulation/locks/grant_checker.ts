@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { KvMachine } from "../../../kv/machine/machine.ts";
+import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { CommandContext } from "../../../raft/rsm/service/served_machine.ts";
@@ -15,7 +15,7 @@ import { Violation } from "../checks/violation.ts";
 export class GrantChecker implements Disposable {
   readonly #name: string;
   readonly #counters: Counters;
-  readonly #restores: (() => void)[] = [];
+  readonly #apply = KvMachine.prototype.apply;
   /**
    * The waiters, by ticket (the number that gives a waiter's place in the queue). A waiter's lease cannot expire before
    * `aliveUntilMs`, which is in cluster time, the clock formed by the log's timestamps.
@@ -27,23 +27,12 @@ export class GrantChecker implements Disposable {
   /** Cluster time of the last command. */
   #lastMs = 0;
 
-  /** `machines` has the class of each release that runs, because a command may reach only the nodes of one. */
-  constructor(
-    name: string,
-    machines: readonly (typeof KvMachine)[],
-    counters: Counters,
-    onViolation: (violation: Violation) => void,
-  ) {
+  constructor(name: string, counters: Counters, onViolation: (violation: Violation) => void) {
     this.#name = name;
     this.#counters = counters;
-    for (const { prototype } of machines) this.#observe(prototype, onViolation);
-  }
-
-  #observe(prototype: KvMachine, onViolation: (violation: Violation) => void): void {
-    const { apply } = prototype;
-    this.#restores.push(() => void (prototype.apply = apply));
+    const apply = this.#apply;
     const check = this.#check.bind(this);
-    prototype.apply = function (operation: Operation, context: CommandContext): Outcome {
+    KvMachine.prototype.apply = function (operation: Operation, context: CommandContext): Outcome {
       const previousMs = this.state.clusterTimeMs;
       const outcome = apply.call(this, operation, context);
       const violation = check({ store: this, operation, context, outcome, previousMs });
@@ -53,7 +42,7 @@ export class GrantChecker implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    for (const restore of this.#restores) restore();
+    KvMachine.prototype.apply = this.#apply;
   }
 
   #check({ store, operation, context, outcome, previousMs }: Operated): Violation | null {

@@ -3,28 +3,25 @@
  * programs give up waiting. One polls for the lock instead of joining its queue. No two programs may hold the lock at
  * once, and no waiter may be overtaken unless its lease has expired.
  *
- * With every fifth seed, the nodes begin with 0.15.0, which holds the cluster at a version without lock
- * queues. Each switches to today's code when it restarts, and the first such leader migrates the cluster.
+ * With every fifth seed, the nodes begin with directories of a cluster version without lock queues, in which the lock
+ * is taken, and must migrate them.
  *
  * After the faults, the scenario checks that the lock passes promptly to the next waiter, and that it expires even if
  * no client writes.
  *
  * @module
  */
-import { KvMachine } from "../../../kv/machine/machine.ts";
-import { KvServer } from "../../../kv/mod.ts";
-import { firstVersions } from "../../../kv/legacy/versions.ts";
-import { firstVersion, minWireVersion } from "../../../raft/core/version.ts";
+import { minWireVersion } from "../../../raft/core/version.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
 import { Counters } from "../reports/counters.ts";
-import { RecoveryHosts } from "../recoveries/machines.ts";
-import { importOldestPeer, type ReleaseModule } from "../../support/oldest_peer.ts";
+import { dataDir, RecoveryHosts } from "../recoveries/machines.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
 import { Violation, violationOf } from "../checks/violation.ts";
 import { Contender, type Contest, lockName } from "./contender.ts";
 import { GrantChecker } from "./grant_checker.ts";
+import { restoreOldDisks } from "../../releases/old_disks/restore.ts";
 
 /** The programs that contend during the faults. The last one polls. */
 const programs = ["p1", "p2", "p3", "p4", "poller"];
@@ -32,7 +29,7 @@ const programs = ["p1", "p2", "p3", "p4", "poller"];
 const faultCount = 10;
 
 /** The cluster versions at which an upgrade begins. They need different migrations. */
-const oldVersions = [firstVersion, 5, firstVersions.hasLockQueues - 1];
+const oldVersions = [3, 5, 6];
 
 /**
  * How long it may take on a healthy cluster until the next waiter has the lock, in milliseconds. A waiter with a long
@@ -50,15 +47,15 @@ class Locks implements Scenario, Contest {
   readonly simulation: Simulation;
   readonly counters = new Counters();
   readonly holders: Contest["holders"] = [];
-  /** The release with which the nodes begin; null if this run tests no upgrade. */
-  readonly #release: ReleaseModule | null;
+  /** Whether the nodes begin with old directories. */
+  readonly #isUpgrade: boolean;
   readonly #random: SeededRandom;
   readonly #machines: RecoveryHosts;
 
-  constructor(seed: number, { record = false }: RunOptions, release: ReleaseModule | null) {
+  constructor(seed: number, { record = false }: RunOptions) {
     this.simulation = new Simulation({ seed: `locks ${seed}`, record });
     this.#random = this.simulation.random.stream("plan");
-    this.#release = release;
+    this.#isUpgrade = seed % 5 === 0;
     const options = {
       timing: { tickMs: 50, heartbeatTicks: 4, electionTimeoutTicks: 10, clockDriftBound: 1.1 },
       maxRaftState: this.#random.pick([-1, 1_000, 1_000]),
@@ -79,60 +76,37 @@ class Locks implements Scenario, Contest {
   }
 
   async live(): Promise<void> {
-    const { simulation, names } = this;
-    const isUpgraded = this.#release !== null;
-    if (this.#release !== null) await this.#startOldCluster(this.#release);
-    else await this.#startAll();
+    const { simulation } = this;
+    if (this.#isUpgrade) {
+      await restoreOldDisks(simulation, `lock taken, version ${this.#random.pick(oldVersions)}`, dataDir);
+    }
+    for (const name of this.names) this.#machines.start(name);
+    // The first fault may hit the migration.
+    if (!this.#isUpgrade) await simulation.sleep(2_000);
     for (const name of programs) this.#startProgram(name);
     for (let count = 0; count < faultCount; count++) {
-      if (isUpgraded && count < names.length) await this.#restart(names[count] ?? "");
       await simulation.sleep(this.#random.between(0, 1_000));
       const end = this.#random.pick(this.#faults)();
       // Clocks jump during the fault, for example while a node is down. Upgrade runs skip this, because at the old
       // cluster version a jump can end a lease early.
-      if (!isUpgraded) this.#stepClocks();
+      if (!this.#isUpgrade) this.#stepClocks();
       await simulation.sleep(this.#random.pick([100, 800, 2_500]));
       end();
     }
     for (const name of programs) simulation.process(name).kill();
     await simulation.sleep(8_000);
-    if (isUpgraded) this.#checkMigrated();
+    if (this.#isUpgrade) this.#checkMigrated();
     await this.#checkHandovers();
   }
 
-  async #startAll(): Promise<void> {
-    for (const name of this.names) this.#machines.start(name);
-    await this.simulation.sleep(2_000);
-  }
-
-  /** Leaves the nodes running `release`, with directories of an old cluster version in which the lock was taken. */
-  async #startOldCluster(release: ReleaseModule): Promise<void> {
-    const machines = this.#machines;
-    const oldVersion = this.#random.pick(oldVersions);
-    machines.startServer = (options) =>
-      release.KvServer.start({ ...options, platform: { ...options.platform, version: oldVersion } });
-    await this.#startAll();
-    const former = this.simulation.process("former");
-    await new release.Clerk(this.addresses, former.start()).acquireLock(lockName, 600);
-    former.kill();
-    for (const name of this.names) machines.stop(name);
-
-    machines.startServer = (options) => release.KvServer.start({ ...options, upgradeAfterMs: Infinity });
-    await this.#startAll();
-    this.#checkClusterVersion("harness", oldVersion);
-    machines.startServer = (options) => KvServer.start(options);
-  }
-
   #checkMigrated(): void {
-    this.#checkClusterVersion("versions", minWireVersion);
-    this.counters.add("old cluster migrated");
-  }
-
-  #checkClusterVersion(check: "harness" | "versions", expected: number): void {
     for (const name of this.names) {
       const found = this.#machines.server(name)?.status().clusterVersion;
-      if (found !== expected) throw new Violation(check, `${name} is at cluster version ${found}, not ${expected}`);
+      if (found !== minWireVersion) {
+        throw new Violation("versions", `${name} is at cluster version ${found}, not ${minWireVersion}`);
+      }
     }
+    this.counters.add("old cluster migrated");
   }
 
   get #faults(): readonly Fault[] {
@@ -186,12 +160,6 @@ class Locks implements Scenario, Contest {
     contender.contend(random).catch((error) => this.simulation.scheduler.fail(violationOf(error)));
   }
 
-  async #restart(name: string): Promise<void> {
-    this.#machines.stop(name);
-    this.#machines.start(name);
-    await this.simulation.sleep(500);
-  }
-
   /**
    * Passes the lock down a queue in which one waiter gives up, one closes its Clerk, and one dies while it holds the
    * lock. Then checks that a lock that is never renewed expires although no client writes.
@@ -236,12 +204,10 @@ class Locks implements Scenario, Contest {
 
 /** Runs the lock scenario for a seed. Failures of the system under test are reported, not thrown. */
 export async function runLocks(seed: number, options: RunOptions = {}): Promise<SeedReport> {
-  const release = seed % 5 === 0 ? await importOldestPeer() : null;
-  const scenario = new Locks(seed, options, release);
+  const scenario = new Locks(seed, options);
   const { simulation, counters } = scenario;
   using _tiny = shrinkThresholds(simulation.random.stream("thresholds"), seed % 3 === 0 ? 0.5 : 0);
-  const machines = release === null ? [KvMachine] : [KvMachine, release.KvMachine];
-  using _checker = new GrantChecker(lockName, machines, counters, (violation) => {
+  using _checker = new GrantChecker(lockName, counters, (violation) => {
     if (options.only?.has(violation.check) !== false) simulation.scheduler.fail(violation);
   });
   return await runScenario(seed, options, scenario);

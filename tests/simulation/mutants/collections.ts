@@ -20,7 +20,7 @@ export const collectionMutants: readonly Mutant[] = [
     name: "collection-expiry-leaves-entries",
     origin: "invariant 4: an expiry and a prefix deletion remove the record's entries",
     file: "kv/state/indexing/entries.ts",
-    find: "entries.replace(collection, indexes[at] as Index, key, old);",
+    find: "entries.replace(collection, indexes[at] as KeptIndex, key, old);",
     replace: "",
     whyItMatters: "a count includes deleted records",
     focus: "collections",

@@ -4,7 +4,7 @@
  * @module
  */
 import { dirname } from "node:path";
-import { oldestPeer } from "../../releases/releases.ts";
+import { lastRelease } from "../../releases/releases.ts";
 import { type Edit, editsOf, type Mutant, patched } from "./mutant.ts";
 
 /** The repository root. */
@@ -13,12 +13,14 @@ const root = new URL("../../../", import.meta.url);
 /** The folders that a simulation needs. */
 const folders = ["raft", "kv", "tests/linearizability", "tests/simulation", "tests/support"];
 
-/** What it needs besides, to run 0.15.0. No mutant patches these. */
+/** What it needs besides, to run the last release and to migrate old data. No mutant patches these. */
 const releaseFiles = [
   "mod.ts",
   "tests/releases/releases.ts",
   "tests/releases/releases.json",
-  `tests/releases/${oldestPeer}/bundle.js.gz`,
+  "tests/releases/old_disks/restore.ts",
+  "tests/releases/old_disks/disks.json",
+  `tests/releases/${lastRelease}/bundle.js.gz`,
 ];
 
 /** Returns the files that a simulation needs, relative to the repository root. */

@@ -10,7 +10,7 @@ export const storeMutants: readonly Mutant[] = [
     name: "new-key-counts-from-one",
     origin: "store.ts: no key has the same version twice",
     file: "kv/state/store.ts",
-    find: "(this.#keepsVersions ? this.#deletedVersion : 0)",
+    find: "(this.keepsVersions ? this.deletedVersion : 0)",
     replace: "0",
     whyItMatters: "a client that read a key before its deletion overwrites the recreated key",
     provokes: ["key-versions"],

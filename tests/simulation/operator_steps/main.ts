@@ -6,7 +6,7 @@
  * --seeds N      try N longer sequences instead of every sequence of two changes, and shrink those that fail
  * --seed S       start at seed S (default 1)
  * --every N      try only every Nth sequence
- * --old NAMES    run 0.15.0 on these nodes, and report only what is worse than with it on all nodes
+ * --old NAMES    run the last release on these nodes, and report only what is worse than with it on all nodes
  * --run TEXT     run one sequence (`sequences.ts`), and print the nodes' states after each step
  * ```
  *
@@ -14,7 +14,7 @@
  */
 import process from "node:process";
 import { CommandLine } from "../../support/command_line.ts";
-import { importOldestPeer } from "../../support/oldest_peer.ts";
+import { importLastRelease } from "../../support/last_release.ts";
 import { describeFault, findFaults, findRegressions, shrink } from "./search.ts";
 import { allPairs, parseSequence, randomSequence } from "./sequences.ts";
 
@@ -32,7 +32,7 @@ const sequences = text === undefined ? searched.filter((_, at) => at % every ===
 
 const faults = oldNodes === undefined
   ? findFaults(sequences, text === undefined ? {} : { log: console.log })
-  : findRegressions(sequences, await importOldestPeer(), oldNodes);
+  : findRegressions(sequences, await importLastRelease(), oldNodes);
 const shrinks = seeds !== undefined && oldNodes === undefined;
 const checks: string[] = [];
 for await (const fault of faults) {

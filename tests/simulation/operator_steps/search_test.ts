@@ -1,7 +1,7 @@
 /** The search finds deliberate faults, and shrinks them. Today's code passes the sequences that once failed. */
 import { assert, assertEquals } from "@std/assert";
 import { slow } from "../../support/slow.ts";
-import { importOldestPeer } from "../../support/oldest_peer.ts";
+import { importLastRelease } from "../../support/last_release.ts";
 import { bootstrapsAlone, givesNoAdvice, givesWay } from "./faulty_libraries.ts";
 import { runSequence } from "./run_sequence.ts";
 import { describeFault, findRegressions, shrink } from "./search.ts";
@@ -68,8 +68,8 @@ slow.test("operator steps: a fault shrinks to the steps that it needs", async ()
 });
 
 for (const [at, names] of [["n1"], ["n2", "n3"]].entries()) {
-  slow.test(`operator steps: a sample is no worse with 0.15.0 on ${names.join(" and ")} than on all nodes`, async () => {
+  slow.test(`operator steps: a sample is no worse with the last release on ${names.join(" and ")} than on all nodes`, async () => {
     const sample = allPairs().filter((_, index) => index % 331 === at);
-    assertEquals(await Array.fromAsync(findRegressions(sample, await importOldestPeer(), names), describeFault), []);
+    assertEquals(await Array.fromAsync(findRegressions(sample, await importLastRelease(), names), describeFault), []);
   });
 }

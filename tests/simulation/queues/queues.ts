@@ -2,7 +2,7 @@
  * Programs add, run, retry and remove jobs, while workers and nodes are killed, paused and cut off, clocks are wrong, and
  * the queue's shard moves. Every added job must end as completed, failed or removed, its writes must commit once, and
  * no key may be left behind. Jobs are also handed back, postponed, given up and chained. With an odd seed, one worker is
- * of 0.15.0.
+ * of the last release.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import { settlesWithin } from "../checks/healing_context.ts";
 import { Violation } from "../checks/violation.ts";
 import { Counters } from "../reports/counters.ts";
 import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
-import { importOldestPeer } from "../../support/oldest_peer.ts";
+import { importLastRelease } from "../../support/last_release.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import { checkLayout, checkOutcomes, keyPrefix } from "./checks.ts";
 import { Programs } from "./programs.ts";
@@ -35,7 +35,7 @@ class Queues implements Scenario {
   readonly #store: QueueStore;
   readonly #programs: Programs;
   readonly #workers = new Map<string, QueueWorker>();
-  /** The clients of the last worker, if it is of 0.15.0. */
+  /** The clients of the last worker, if it is of the last release. */
   readonly #released: Clients | undefined;
   #hasHealed = false;
 
@@ -208,6 +208,6 @@ class Queues implements Scenario {
 
 /** Runs the queue scenario for a seed. Failures of the system under test are reported, not thrown. */
 export async function runQueues(seed: number, options: RunOptions = {}, isSharded = false): Promise<SeedReport> {
-  const released = seed % 2 === 1 ? await importOldestPeer() : undefined;
+  const released = seed % 2 === 1 ? await importLastRelease() : undefined;
   return await runScenario(seed, options, new Queues(seed, options, isSharded, released));
 }

@@ -17,7 +17,6 @@
  *
  * @module
  */
-import { firstVersions } from "../../../raft/legacy/versions.ts";
 import { connect, type Connected, type ConnectOptions } from "../../../raft/replicate/connect.ts";
 import { CallError } from "../../../raft/rsm/service/client/contracts/call_error.ts";
 import { CommandError } from "../../../raft/replicate/program/calls.ts";
@@ -29,7 +28,6 @@ import type { ServiceOptions } from "../../../raft/rsm/service/server/serving_no
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { type ServerKind, SimulatedCluster } from "../../support/simulated_cluster.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
-import { importOldestPeer, type ReleaseModule } from "../../support/oldest_peer.ts";
 import { Counters } from "../reports/counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
@@ -48,6 +46,7 @@ import {
   type State,
   versionOf,
 } from "./deploys_program.ts";
+import { restoreOldDisks } from "../../releases/old_disks/restore.ts";
 
 type NodeSettings = ServiceOptions & { readonly program: ReturnType<typeof programOf> };
 
@@ -65,8 +64,8 @@ class DeploysScenario implements Scenario {
   readonly #cluster: SimulatedCluster<App, NodeSettings, Connected<App>, ConnectOptions>;
   /** The edition that is being deployed. */
   #edition = 0;
-  /** The release that writes the old directories; null if the cluster is new. */
-  readonly #release: ReleaseModule | null;
+  /** Whether the nodes begin with old directories. */
+  readonly #isUpgrade: boolean;
   #isCalm = false;
   #serial = 0;
   /** The first answer to each request: a position, or the message of its error. */
@@ -82,8 +81,8 @@ class DeploysScenario implements Scenario {
   readonly #highest = new Map<string, number>();
   readonly #maxKeyBytes: number | undefined;
 
-  constructor(seed: number, { record = false }: RunOptions, release: ReleaseModule | null) {
-    this.#release = release;
+  constructor(seed: number, { record = false }: RunOptions) {
+    this.#isUpgrade = seed % 4 === 0;
     const network = { latency: { minMs: 1, maxMs: 6 } };
     this.simulation = new Simulation({ seed: `deploys ${seed}`, record, network });
     const random = this.#random = this.simulation.random.stream("scenario");
@@ -91,8 +90,8 @@ class DeploysScenario implements Scenario {
     const kind: ServerKind<App, NodeSettings, Connected<App>, ConnectOptions> = {
       // In the options of a simulated server, `version` selects the Balsa release. The program's own `version` is
       // therefore passed inside `program`.
-      start: ({ program, ...options }, release) =>
-        (release?.replicate ?? replicate)({ ...options, version: undefined, ...program } as never) as Promise<App>,
+      start: ({ program, ...options }) =>
+        replicate({ ...options, version: undefined, ...program } as never) as Promise<App>,
       connect: (addresses, options) => connect<App>(addresses, options),
     };
     this.#cluster = new SimulatedCluster(this.simulation, kind, {
@@ -113,8 +112,9 @@ class DeploysScenario implements Scenario {
 
   async live(): Promise<void> {
     const [cluster, random] = [this.#cluster, this.#random];
-    const isUpgrade = this.#release !== null;
-    if (isUpgrade) await this.#writeOldDirectories();
+    const isUpgrade = this.#isUpgrade;
+    // Edition 0 has deleted a field in them, at a cluster version that does not record that.
+    if (isUpgrade) await restoreOldDisks(this.simulation, `deploys, version 6, size ${cluster.ids.length}`);
     // The nodes that bootstrap a new cluster may run different editions.
     const start = (id: string): Promise<void> => this.#start(id, isUpgrade ? 0 : random.pick([0, 0, 1, 2]));
     await Promise.all(cluster.ids.map(start));
@@ -152,14 +152,6 @@ class DeploysScenario implements Scenario {
     this.#check(await client.read((state) => state, { timeoutMs: patientMs }) as State, misdeed);
   }
 
-  /** Runs 0.15.0 at a cluster version that does not record which fields were deleted, and deletes one. */
-  async #writeOldDirectories(): Promise<void> {
-    const cluster = this.#cluster;
-    await Promise.all(cluster.ids.map((id) => this.#start(id, 0, { release: this.#release })));
-    await cluster.server("n1").call.drop(undefined, { timeoutMs: patientMs });
-    for (const id of cluster.ids) cluster.kill(id, "process");
-  }
-
   /** Edition 0 stays until it has run a command, because a program with a `version` would fill in the deleted field. */
   async #migrate(client: Connected<App>): Promise<void> {
     const placing = this.#placeOrder(client, "first");
@@ -185,7 +177,7 @@ class DeploysScenario implements Scenario {
   async #start(
     id: string,
     edition: number,
-    { release = null as ReleaseModule | null, brokenBatch = null as number | null } = {},
+    { brokenBatch = null as number | null } = {},
   ): Promise<void> {
     const version = versionOf(edition);
     this.#highest.set(id, Math.max(version, this.#highest.get(id) ?? 0));
@@ -214,13 +206,10 @@ class DeploysScenario implements Scenario {
         if (count < this.names.length / 2) this.#fail("members", `only ${id} has run version ${version}, and migrates`);
       },
       brokenBatch,
-      newMap: () => new (release?.ReplicatedMap ?? ReplicatedMap)(),
+      newMap: () => new ReplicatedMap(),
       maxKeyBytes: this.#maxKeyBytes,
     });
-    const started: Promise<App> = this.#cluster.start(id, {
-      program,
-      ...release !== null && { release, version: firstVersions.hasSystemArea - 1 },
-    });
+    const started: Promise<App> = this.#cluster.start(id, { program });
     await started;
   }
 
@@ -441,7 +430,7 @@ class DeploysScenario implements Scenario {
 
 /** Runs the scenario of a seed. Failures of the system under test are returned, never thrown. */
 export async function runDeploys(seed: number, options: RunOptions = {}): Promise<SeedReport> {
-  const scenario = new DeploysScenario(seed, options, seed % 4 === 0 ? await importOldestPeer() : null);
+  const scenario = new DeploysScenario(seed, options);
   const random = scenario.simulation.random.stream("thresholds");
   using _tiny = shrinkThresholds(random, random.pick([0, 0, 0.3, 0.7]));
   return await runScenario(seed, options, scenario);

@@ -2,9 +2,8 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { maxValueBytes } from "../../../../kv/limits.ts";
 import { ClerkError, type JobStatus, KvServer } from "../../../../kv/mod.ts";
-import { lastRelease } from "../../../releases/releases.ts";
 import { queueName } from "../../../simulation/queues/store.ts";
-import { importBundle, type ReleaseModule } from "../../../support/oldest_peer.ts";
+import { importLastRelease } from "../../../support/last_release.ts";
 import { slow } from "../../../support/slow.ts";
 import { until } from "../../../support/until.ts";
 import { fail, inQueueWorld, never, numbers, test, testBoth, type World } from "./world.ts";
@@ -146,7 +145,7 @@ test("get() refuses a bad id, and reports a damaged job", async ({ queue, clerk 
 });
 
 slow.test("queue: a worker of the last release runs a job that has an error, and leaves no outdated one", async () => {
-  const release = await importBundle<ReleaseModule>(lastRelease, "bundle.js.gz");
+  const release = await importLastRelease();
   await inQueueWorld(async (world) => {
     const older = world.store.clerk("older", undefined, release).queue(queueName);
     await older.add({ n: 1 }, { id: "a" });

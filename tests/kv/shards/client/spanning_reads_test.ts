@@ -10,7 +10,6 @@ import { SpanningReads } from "../../../../kv/shards/client/spanning_reads.ts";
 import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
 import { maxCounter } from "../../../../raft/common/encoding/fields.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
-import { importOldestPeer, type ReleaseModule } from "../../../support/oldest_peer.ts";
 import { ShardedWorld } from "../../../support/sharded_world.ts";
 import { slow } from "../../../support/slow.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
@@ -109,43 +108,6 @@ slow.test("shards: a read beyond a group's limits in bytes or searches is still 
     );
     await assertRejects(() => clerk.getMany(new Array(5).fill(keys[0])), ClerkError, "exceed 4 MiB");
   }));
-
-slow.test("shards: a group of 0.15.0 is read shard by shard, and stale reads need no majority there", async () => {
-  const release = await importOldestPeer();
-  const releaseOf = (group: number) => group === 1 ? release : undefined;
-  await inWorld({ groups: [1, 2], shardCount: 8, releaseOf }, async (world, simulation) => {
-    const clerk = await filled(world, 1, 2);
-    await expectKeys(world.clerk());
-    assertEquals(await queriesOf(() => expectKeys(clerk)), 5, "the other group must still be asked once");
-    const leader = world.leaderOf(1);
-    for (const name of world.namesOf(1)) if (name !== leader) world.kill(name);
-    await simulation.sleep(3_000);
-    for (const reader of [clerk, world.clerk(5_000)]) await expectKeys(reader, { consistency: "stale" });
-  });
-});
-
-slow.test("shards: stale reads of a group fail over to a server of 0.15.0 that has no leader", async () => {
-  let release: ReleaseModule | undefined = await importOldestPeer();
-  await inWorld({ groups: [1], shardCount: 4, releaseOf: () => release }, async (world, simulation) => {
-    const clerk = await filled(world, 1);
-    const [old = "", ...upgraded] = world.namesOf(1);
-    release = undefined;
-    for (const name of upgraded) {
-      world.kill(name);
-      world.start(name);
-    }
-    // The Clerk must be connected to an upgraded server when that fails.
-    const heal = world.cutOff([old], upgraded);
-    await clerk.put("other", "v");
-    heal();
-    assertEquals(await queriesOf(() => expectKeys(clerk, { consistency: "stale" })), 5);
-    await simulation.sleep(3_000);
-    for (const name of upgraded) world.kill(name);
-    const gets = keys.map((key) => clerk.get(key, { consistency: "stale" }));
-    const [values] = await Promise.all([Promise.all(gets), expectKeys(clerk, { consistency: "stale" })]);
-    assertEquals(values, keys);
-  });
-});
 
 slow.test("shards: a token for a prefix reads no other key from a group", async () => {
   // Secrets come from the real random number generator.

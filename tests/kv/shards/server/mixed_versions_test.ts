@@ -1,15 +1,12 @@
-/** Tests moves between groups with different clocks and cluster versions, also with 0.15.0. */
+/** Tests moves between groups with different clocks and cluster versions, also with the last release. */
 import { assertAlmostEquals, assertEquals, assertStringIncludes } from "@std/assert";
 import { entriesOfShards } from "../../../../kv/shards/backup/file.ts";
 import { oldReceiverText } from "../../../../kv/shards/reports.ts";
-import { MembersClient } from "../../../../mod.ts";
 import { currentVersion, minWireVersion } from "../../../../raft/core/version.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
-import { firstVersions } from "../../../../kv/legacy/versions.ts";
-import { importOldestPeer } from "../../../support/oldest_peer.ts";
+import { importLastRelease } from "../../../support/last_release.ts";
 import type { ShardedWorld } from "../../../support/sharded_world.ts";
 import { slow } from "../../../support/slow.ts";
-import { until } from "../../../support/until.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 
 const hourMs = 3_600_000;
@@ -58,8 +55,8 @@ slow.test("shards: TTLs count the time since a backup, and locks do not", () =>
   }));
 
 for (const upgradeAfterMs of [undefined, Infinity]) {
-  slow.test(`shards: a move to 0.15.0 waits for its upgrade, with upgradeAfterMs ${upgradeAfterMs}`, async () => {
-    const release = await importOldestPeer();
+  slow.test(`shards: a move to the last release waits for its upgrade, with upgradeAfterMs ${upgradeAfterMs}`, async () => {
+    const release = await importLastRelease();
     let isUpgraded = false;
     const releaseOf = (group: number) => group === 2 && !isUpgraded ? release : undefined;
     await inWorld({ ...twoGroups, shardCount: 4, releaseOf, upgradeAfterMs }, async (world, simulation) => {
@@ -80,16 +77,6 @@ for (const upgradeAfterMs of [undefined, Infinity]) {
       isUpgraded = true;
       world.turnOff(2);
       world.turnOn(2);
-      if (upgradeAfterMs === Infinity) {
-        const { clock } = simulation;
-        const report = oldReceiverText(minWireVersion, firstVersions.isCompact);
-        await until("the report", () => world.server("g2-1")?.groupStatus().problem === report, { clock });
-        await simulation.sleep(5_000);
-        const reads = await Promise.allSettled(keys.map((key) => clerk.get(key, { timeoutMs: 1_000 })));
-        assertEquals(reads.filter(({ status }) => status === "rejected").length, 2, "only one shard may be frozen");
-        const { network } = simulation.process("operator").start();
-        await new MembersClient(world.groups(2)[2]!, { network, clock }).finishUpgrade();
-      }
       await controller.settled(number);
       for (const key of keys) assertAlmostEquals(await clerk.ttl(key) ?? 0, 200_000 - simulation.nowMs, 10_000);
     });

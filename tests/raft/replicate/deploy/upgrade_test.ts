@@ -8,22 +8,12 @@ import { currentVersion } from "../../../../raft/core/version.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "../app_cluster.ts";
 import { slow } from "../../../support/slow.ts";
-import { importOldestPeer } from "../../../support/oldest_peer.ts";
+import { type Shop, shop } from "../../../releases/old_disks/programs.ts";
+import { restoreOldDisks } from "../../../releases/old_disks/restore.ts";
 
-const release = await importOldestPeer();
 const ids = ["n1", "n2", "n3"];
 
-interface Shop {
-  stock: number;
-  sales: number;
-}
-
-const first = {
-  sell(shop: Shop, quantity: number): number {
-    shop.stock -= quantity;
-    return ++shop.sales;
-  },
-};
+const first = shop.commands;
 const edited = {
   sell(shop: Shop, quantity: number): number {
     if (quantity > 40) throw new Error("at most 40 each");
@@ -40,7 +30,7 @@ class Shops extends AppCluster<Shop, typeof first> {
   maxRaftState: number | undefined;
 
   constructor(simulation: Simulation) {
-    super(simulation, { state: () => ({ stock: 1000, sales: 0 }), commands: first });
+    super(simulation, shop);
   }
 
   /** Stops the node if it is running, then starts it with the given version and commands. */
@@ -50,7 +40,6 @@ class Shops extends AppCluster<Shop, typeof first> {
     const { onEvent } = this;
     await this.start(id, {
       version,
-      release: version < currentVersion ? release : undefined,
       commands,
       upgradeAfterMs,
       maxRaftState: this.maxRaftState,
@@ -59,9 +48,13 @@ class Shops extends AppCluster<Shop, typeof first> {
     });
   }
 
-  /** Restarts all nodes with this release, which cannot connect to a node of version 3. */
+  /** Gives the stopped nodes a log of version 3 with five sales, which leave a stock of 750. */
+  restoreOld(): Promise<void> {
+    return restoreOldDisks(this.simulation, "five sales of 50, version 3, size 3");
+  }
+
+  /** Starts all nodes with this release. */
   async upgrade(): Promise<void> {
-    await this.stopAll();
     for (const id of ids) await this.deploy(id, currentVersion, first);
   }
 
@@ -78,8 +71,7 @@ slow.test("upgrade: calls from before and after the upgrade survive, even with a
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
-    for (const id of ids) await shops.deploy(id, 3, first);
-    for (let sale = 0; sale < 5; sale++) await shops.server("n1").call.sell(50);
+    await shops.restoreOld();
     await shops.upgrade();
     for (const id of ids) await shops.server(id).call.sell(50);
     assertEquals(await shops.stocks(), [600, 600, 600]);
@@ -97,9 +89,7 @@ slow.test("upgrade: if the leader ran old entries with a different program, it s
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
-    for (const id of ids) await shops.deploy(id, 3, first);
-    for (let sale = 0; sale < 5; sale++) await shops.server("n1").call.sell(50);
-    await shops.stopAll();
+    await shops.restoreOld();
     // The shorter election timeout makes n3 the leader.
     const timing = { electionTimeoutTicks: 100 };
     for (const id of ["n1", "n2"]) await shops.start(id, { timing, onEvent: shops.onEvent });
@@ -138,9 +128,7 @@ slow.test("upgrade: calls do not wait for a member that is stopped", async () =>
   using simulation = new Simulation({ seed: 5 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
-    for (const id of ids) await shops.deploy(id, 3, first);
-    await shops.server("n1").call.sell(1);
-    await shops.stopAll();
+    await shops.restoreOld();
     for (const id of ["n1", "n2"]) await shops.deploy(id, currentVersion, first);
     await shops.server("n1").call.sell(1);
     const startedMs = simulation.nowMs;
@@ -155,8 +143,7 @@ Deno.test("upgrade: a leader that replays old entries requests the other replica
     const shops = new Shops(simulation);
     // Without snapshots, every restart replays the old entries.
     shops.maxRaftState = -1;
-    for (const id of ids) await shops.deploy(id, 3, first);
-    await shops.server("n1").call.sell(1);
+    await shops.restoreOld();
     await shops.upgrade();
     await shops.server("n1").call.sell(1);
     // The other nodes sent their digests before this restart.
@@ -169,7 +156,7 @@ Deno.test("upgrade: a leader that replays old entries requests the other replica
       simulation.network.heal();
       await simulation.sleep(500);
     }
-    assertEquals(await shops.server("n1").call.sell(1), 3);
+    assertEquals(await shops.server("n1").call.sell(1), 7);
     assertEquals(shops.version("n1"), currentVersion);
   });
 });
@@ -178,9 +165,7 @@ slow.test("upgrade: a leader makes progress even if it is the only node that rep
   using simulation = new Simulation({ seed: 7 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
-    for (const id of ids) await shops.deploy(id, 3, first);
-    await shops.server("n1").call.sell(1);
-    await shops.stopAll();
+    await shops.restoreOld();
     shops.maxRaftState = -1;
     await shops.deploy("n1", currentVersion, first);
     shops.maxRaftState = undefined;
@@ -198,21 +183,6 @@ slow.test("upgrade: a leader makes progress even if it is the only node that rep
       simulation.network.heal();
       await simulation.sleep(500);
     }
-    assertEquals(await shops.server("n1").call.sell(1), 3);
-  });
-});
-
-slow.test("upgrade: a follower lists its commands, so that 0.15.0 still calls them at version 3", async () => {
-  using simulation = new Simulation({ seed: 8 });
-  await simulation.run(async () => {
-    const shops = new Shops(simulation);
-    for (const id of ids) await shops.deploy(id, 3, first);
-    await shops.server("n1").call.sell(1);
-    await shops.stopAll();
-    for (const id of ["n1", "n2"]) await shops.start(id, { release, upgradeAfterMs: Infinity });
-    await shops.until("a leader", () => shops.leader() !== null);
-    await shops.deploy("n3", currentVersion, first);
-    assertEquals(await shops.server("n3").call.sell(1), 2);
-    assertEquals([await shops.server("n1").call.sell(1), shops.version("n3")], [3, 3]);
+    assertEquals(await shops.server("n1").call.sell(1), 7);
   });
 });

@@ -3,9 +3,12 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { EffectContext, ReplicatedContext } from "../../../../raft/replicate/program/program.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 import { commands, type Diaries, type Diary, test } from "./diaries.ts";
-import { importOldestPeer } from "../../../support/oldest_peer.ts";
+import { hasHistory, importSources, needingHistory } from "../../../releases/history.ts";
 
-const release = await importOldestPeer();
+/** The last release that can write cluster version 8. */
+const oldRelease = "0.15.0";
+const release = hasHistory(oldRelease) ? await importSources(oldRelease) : undefined;
+const migrationTest = release === undefined ? (name: string) => needingHistory(oldRelease).test(name, () => {}) : test;
 
 /** Starts all nodes. `program` gets a function that kills its node, which is then restarted. */
 function supervise(
@@ -25,7 +28,7 @@ function supervise(
   return Promise.all(cluster.ids.map(start));
 }
 
-test("a timer that version 8 has parked for crashing its node survives an upgrade", {}, async (cluster) => {
+migrationTest("a timer that version 8 has parked for crashing its node survives an upgrade", {}, async (cluster) => {
   const crashesMs: number[] = [];
   await supervise(
     cluster,
@@ -87,7 +90,7 @@ test("an effect that crashes its node gets no overdue timer parked", { size: 1 }
   assertEquals([await cluster.notes(), cluster.figure("failedJobs")], [["tick"], undefined]);
 });
 
-test("a parked recurring job outlasts any number of failed timers, and so does a parked effect", {
+migrationTest("a parked recurring job outlasts any number of failed timers, and so does a parked effect", {
   size: 1,
   every: { beat: 1000 },
 }, async (cluster) => {

@@ -5,19 +5,15 @@ import { CborWriter } from "../../../../raft/common/encoding/cbor_writer.ts";
 import { ObjectMachine } from "../../../../raft/replicate/object_machine.ts";
 import { PlainState } from "../../../../raft/replicate/state/state.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
-import { importOldestPeer } from "../../../support/oldest_peer.ts";
 import { simulate } from "../../../support/simulate.ts";
 import { slow } from "../../../support/slow.ts";
 import { AppCluster } from "../app_cluster.ts";
+import { type Offer, offer } from "../../../releases/old_disks/programs.ts";
+import { restoreOldDisks } from "../../../releases/old_disks/restore.ts";
 
-type Shop = Record<string, unknown>;
-type Shops = AppCluster<Shop, typeof commands>;
+type Shops = AppCluster<Offer, typeof commands>;
 
-const state = (): Shop => ({ price: 1, coupon: "new" });
-const commands = {
-  sell: (shop: Shop) => shop.price = Number(shop.price) + 1,
-  drop: (shop: Shop, field: string) => delete shop[field],
-};
+const { state, commands } = offer;
 
 /** An election timeout of 5 s, so that a wait for it stands out. */
 const timing = { tickMs: 100, heartbeatTicks: 5, electionTimeoutTicks: 50, clockDriftBound: 1.1 };
@@ -27,7 +23,6 @@ async function afterDeletion(
   { version, size }: { readonly version: number; readonly size: number },
   test: (shops: Shops, events: readonly string[]) => Promise<void>,
 ): Promise<void> {
-  const release = await importOldestPeer();
   const events: string[] = [];
   const start = (simulation: Simulation) =>
     new AppCluster(simulation, {
@@ -35,10 +30,7 @@ async function afterDeletion(
       onEvent: ({ event }) => void events.push(event),
     });
   await simulate({ start, limitMs: 600_000 }, async (shops) => {
-    await shops.startAll({ release, version });
-    await shops.server("n1").call.drop("coupon");
-    await shops.stopAll();
-    events.length = 0;
+    await restoreOldDisks(shops.simulation, `coupon dropped, version ${version}, size ${size}`);
     await test(shops, events);
   });
 }

@@ -1,4 +1,4 @@
-/** What the clients and tools of releases before cluster version 12 make of a compact store. */
+/** What the offline tools of releases before cluster version 12 make of a later backup. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { mkdtempDisposableSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,7 +13,7 @@ type Release = typeof current & typeof raft & typeof tools;
 
 async function importAll(release: string, parent: string): Promise<Release> {
   const sources = sourcesOf(release, parent);
-  const files = ["mod.ts", "raft/mod.ts", "kv/machine/backup_reading.ts", "kv/shards/backup/save.ts"];
+  const files = ["mod.ts", "raft/mod.ts", "kv/machine/backup_reading.ts"];
   return Object.assign({}, ...await Promise.all(files.map((file) => import(`${sources}/${file}`))));
 }
 
@@ -36,19 +36,15 @@ async function valuesOf(entries: AsyncIterable<current.SnapshotEntry>): Promise<
 for (const release of ["0.15.0", "0.16.0"]) {
   const { test } = needingHistory(release);
 
-  test(`a client of ${release} exports and saves a compact store, and its tools refuse that backup`, async () => {
+  test(`the tools of ${release} refuse a later backup, and a node refuses what they restore from it`, async () => {
     using folder = mkdtempDisposableSync(join(tmpdir(), "balsa-compact-"));
     const old = await importAll(release, folder.path);
     await using server = await current.KvServer.start(soleNode(join(folder.path, "n1")));
-    await using clerk = new old.Clerk([server.address]);
+    await using clerk = new current.Clerk([server.address]);
     for (const [key, value] of values) await clerk.put(key, value, { ttlMs: 3_600_000 });
-    assertEquals(await valuesOf(clerk.snapshot()), values);
-    const ttls = await Array.fromAsync(clerk.snapshot({ prefix: "key", ttls: true }), ({ ttlMs = 0 }) => ttlMs > 0);
-    assertEquals(ttls, [true, true]);
-    assertEquals((await clerk.status(server.address)).hash, server.status().hash);
 
     const path = join(folder.path, "backup");
-    await old.saveBackup(path, [server.address]);
+    await raft.saveBackup(path, [server.address]);
     const backup = await raft.openBackup(path);
     assertEquals(await valuesOf(tools.entriesOf(backup)), values);
     assertEquals((await tools.contentsOf(backup))?.keys, values.size);
@@ -64,28 +60,7 @@ for (const release of ["0.15.0", "0.16.0"]) {
     await Deno.remove(restored.dataDir, { recursive: true });
     await raft.restoreBackup(backup, target);
     await using again = await current.KvServer.start(restored);
-    await using reader = new old.Clerk([again.address]);
+    await using reader = new current.Clerk([again.address]);
     assertEquals(await valuesOf(reader.snapshot()), values);
-  });
-
-  test(`a client of ${release} saves a compact sharded store`, async () => {
-    using folder = mkdtempDisposableSync(join(tmpdir(), "balsa-compact-"));
-    const old = await importAll(release, folder.path);
-    const controllerNode = { ...soleNode(join(folder.path, "c1")), clusterName: "shard-controller" };
-    await using _controller = await current.KvServer.start(controllerNode);
-    const controllers = [controllerNode.listen];
-    await using group = await current.ShardServer.start({
-      ...soleNode(join(folder.path, "a1")),
-      group: 1,
-      controllers,
-    });
-    await using control = new current.ShardController(controllers, { shardCount: 8 });
-    await control.join({ 1: [group.address] });
-    await using clerk = new old.ShardClerk(controllers);
-    for (const [key, value] of values) await clerk.put(key, value);
-
-    const path = join(folder.path, "backup");
-    await old.saveShardsBackup(path, controllers);
-    assertEquals(await valuesOf(tools.entriesOfShards(await tools.openShardsBackup(path))), values);
   });
 }

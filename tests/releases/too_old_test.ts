@@ -1,0 +1,42 @@
+/** Nodes and clients that announce cluster version 11 are refused, and the advice works. */
+import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { minWireVersion } from "../../raft/core/version.ts";
+import { dial } from "../../raft/wire/dial.ts";
+import { anonymousHello, olderAdvice } from "../../raft/wire/hello.ts";
+import { importLastRelease } from "../support/last_release.ts";
+import { simulate } from "../support/simulate.ts";
+import { KvCluster } from "../support/simulated_cluster.ts";
+import { slow } from "../support/slow.ts";
+import { wireLimits } from "../../raft/wire/limits.ts";
+
+const version = minWireVersion - 1;
+
+Deno.test("too old: a client gets the advice", () =>
+  simulate({ size: 1 }, async (cluster) => {
+    const { network, clock } = cluster.platform();
+    const hello = { ...anonymousHello, version };
+    const outcome = await dial(network, cluster.address("n1"), { clock, hello, limits: wireLimits, timeoutMs: 1_000 });
+    assertEquals(outcome.kind, "refused");
+    assertStringIncludes(outcome.reason, olderAdvice);
+  }));
+
+slow.test("too old: a node and a client beside older nodes get the advice, and an upgrade of all at once works", async () => {
+  const release = await importLastRelease();
+  await simulate({ start: (simulation) => new KvCluster(simulation), limitMs: 120_000 }, async (cluster) => {
+    await cluster.startAll({ release, version });
+    await using old = new release.Clerk(cluster.addresses, cluster.platform("old client"));
+    await old.put("key", "before");
+    await assertRejects(() => cluster.client().get("key", { timeoutMs: 3_000 }), Error, olderAdvice);
+
+    const messages: string[] = [];
+    await cluster.stop("n3");
+    await cluster.start("n3", { onEvent: ({ message }) => void messages.push(message) });
+    await cluster.until("the advice", () => messages.some((message) => message.includes(olderAdvice)));
+    await old.append("key", ", beside");
+
+    await cluster.stopAll();
+    const servers = await cluster.startAll();
+    assertEquals(await cluster.client().get("key"), "before, beside");
+    await cluster.until("the migration", () => servers.every((one) => one.status().clusterVersion === minWireVersion));
+  });
+});
