@@ -10,12 +10,12 @@
  * | confirmed | `[20, shard, frozenAt, group]` |
  * | replace | `[21, shard, frozenAt, source]`, source being `[group, frozenAt, since]` or null |
  * | open | `[22, term, quotaBytes]` |
- * | versions | `[23, above]`; since cluster version 6 |
- * | close | `[24]`; since cluster version 6 |
- * | configure, scoped | `[25, configuration]`: new shards start at a time-based sequence number; since cluster version 7 |
- * | countMemory | `[26]`; since cluster version 7 |
- * | configure, gradual | `[27, configuration]`: like 25, but reassigned shards are served until they are frozen; since cluster version 8 |
- * | freeze | `[28, shard, frozenAt]`; since cluster version 8 |
+ * | versions | `[23, above]` |
+ * | close | `[24]` |
+ * | configure, scoped | `[25, configuration]`: new shards start at a time-based sequence number |
+ * | countMemory | `[26]` |
+ * | configure, gradual | `[27, configuration]`: like 25, but reassigned shards are served until they are frozen |
+ * | freeze | `[28, shard, frozenAt]` |
  *
  * A *copy* is the frozen data of a shard that was reassigned. The former owner keeps the copy until the new owner has
  * fetched it. An operator can *give up* a group, which declares it permanently dead. The copies that such a group holds

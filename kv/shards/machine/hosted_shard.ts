@@ -5,10 +5,9 @@
  * an offset: those of TTLs, locks, waiters, leases, idempotency records and sessions. A move changes only the offset.
  * Claims of jobs depend on locks. The due times of jobs follow the clients' clocks, which a move does not affect.
  *
- * Invariants, from cluster version 11 on. Before it, the offset is 0, and a shard that is ahead waits for its group.
+ * Invariants:
  * 1. **Shard time never goes backwards**, so what has expired stays expired.
- * 2. **It never stands still while the shard is served.** A shard that is ahead when it arrives, or when its group
- *    switches to version 11, gets a higher offset.
+ * 2. **It never stands still while the shard is served.** A shard that is ahead when it arrives gets a higher offset.
  * 3. **A move keeps every remaining time.** The shard resumes at the time of its freeze, because a receiver cannot tell
  *    the time in transit from a difference of clocks. So no lock or lease ends early.
  * 4. **A restore or a recovery is downtime:** TTLs count it, and locks and leases are postponed. So a shard from a

@@ -2,8 +2,8 @@
  * The collections of a store, whose indexes the store maintains itself. `index_keys.ts` and `catalog.ts` have the formats.
  *
  * Invariants:
- * 1. **From cluster version 11, every well-formed catalog declares a collection.** This table follows the keys at any
- *    version, so snapshots, shard moves and undo need no code for it. In a shard, the name must have a hash tag.
+ * 1. **Every well-formed catalog declares a collection.** This table follows the keys, so snapshots, shard moves and
+ *    undo need no code for it. In a shard, the name must have a hash tag.
  * 2. **One rule settles the records that a command has changed**, whoever wrote them (`../indexing/entries.ts`). Uniqueness and the
  *    quota apply to the command's net effect. Every index of the catalog is maintained, built or not.
  * 3. **A refused command changes nothing**, except that the expired keys that it names are deleted. Deleting one record
@@ -17,7 +17,7 @@
  *    nothing.
  * 8. **Only the store changes the keys below `NAME@i/` and `NAME@meta/`.** `kv/operations/writes.ts` and
  *    `kv/operations/delete_prefix.ts` have the exceptions. A lifetime from before the declaration still ends.
- * 9. **From cluster version 12, a collection deletes no *foreign key***: one that a program has stored there earlier. The
+ * 9. **A collection deletes no *foreign key***: one that a program has stored there earlier. The
  *    first declaration is refused if there is any. Those beside a collection of release 0.15 are not swept, unless
  *    they lie in the folder of one of its indexes.
  *

@@ -20,9 +20,9 @@ const codes = [
   "reserved",
   /** The transaction exceeds `maxCommandWork`. */
   "tooMuchWork",
-  /** A new collection would take over keys that are not its own. Since cluster version 12. */
+  /** A new collection would take over keys that are not its own. */
   "occupied",
-  /** A unique index cannot tell a long integer from another record's. Since cluster version 12. */
+  /** A unique index cannot tell a long integer from another record's. */
   "longInteger",
 ] as const;
 

@@ -5,8 +5,8 @@
  * *fills*: it walks the records, and adds what is missing. Then the index is kept. Before any build, a step *sweeps*
  * the entries of indexes that have left the catalog.
  *
- * From cluster version 12, the next indexes *join* a fill if they have nothing to purge, so that each record is parsed
- * once. If one of them fails, the rest start over.
+ * The next indexes *join* a fill if they have nothing to purge, so that each record is parsed once. If one of them
+ * fails, the rest start over.
  *
  * @module
  */

@@ -11,7 +11,7 @@
  * timestamps are 60 s apart and `elapsedMs` is 1 s, the step is 59 s. Every replica reports the step to its state
  * machine (`StateMachine.timeStepped`), which postpones the expiry of its leases by the length of the step.
  *
- * Invariants, from cluster version 7 on:
+ * Invariants:
  *
  * 1. **No lease ends early.** Excluding steps, cluster time advances between any two entries by at most the real time
  *    that has passed. This holds to within {@link roundingMs} and the rate error of monotonic clocks.

@@ -4,16 +4,14 @@
  * ```text
  * command = [0, state]                  sets the initial state, unless there is one
  *         | [1, name, argument]
- *         | [2, argument, name, key]    a call that requires cluster version 7; `key` is its idempotency key, or ""
- *         | [3]                         makes the leader prepare the state for its program; requires version 7
- *         | [4, id] | [5, id]           cancels or retries a job; requires version 8. The id is UTF-8 bytes
+ *         | [2, argument, name, key]    a call; `key` is its idempotency key, or ""
+ *         | [3]                         makes the leader prepare the state for its program
+ *         | [4, id] | [5, id]           cancels or retries a job. The id is UTF-8 bytes
  * result  = [0, value]
  *         | [1, message, code?]         the command threw
  *         | [2, message, code?]         the command was invalid
  *         | [1, message, code | null, details]    the command threw; see `error_details.ts`
  * ```
- *
- * A result has details only from cluster version 7 on.
  *
  * @module
  */
@@ -44,7 +42,7 @@ export interface ObjectCall {
   readonly kind: "call";
   readonly name: string;
   readonly argument: Uint8Array;
-  /** The idempotency key, or "" for none. If this property is present, the call requires cluster version 7. */
+  /** The idempotency key, or "" for none. */
   readonly key?: string;
 }
 

@@ -12,8 +12,7 @@ import type { Shape } from "../../../../common/encoding/shape.ts";
 import { ShapeError } from "../../../../common/encoding/fields.ts";
 import { offAbort, onAbort } from "../../../../common/runtime/abort_listeners.ts";
 import type { Consistency } from "../../../machine/replicated_state_machine.ts";
-import type { RefusalCode } from "../../../../common/encoding/wire_messages.ts";
-import { CallError, type CallErrorReason, withRefusal } from "../contracts/call_error.ts";
+import { CallError, type CallErrorReason } from "../contracts/call_error.ts";
 import { clientLimits } from "../contracts/options.ts";
 import type { PollRefusals } from "./poll_refusals.ts";
 
@@ -128,15 +127,14 @@ export class Call implements Linked<Call> {
   }
 
   /** Fails the call. If it is a command that may have been executed, the outcome is "unknown". */
-  fail(reason: CallErrorReason, message: string, cause?: unknown, refusal?: RefusalCode): void {
+  fail(reason: CallErrorReason, message: string, cause?: unknown): void {
     if (this.isSettled) return;
     const { kind, mayHaveRun, isInFlight } = this.batch;
     const mayStillRun = isInFlight && reason !== "invalid";
     const mayTakeEffect = mayHaveRun || mayStillRun;
     const isUnknown = kind === "commands" && mayTakeEffect;
     const outcome = isUnknown ? "unknown" : "notDone";
-    const error = new CallError(outcome, reason, message, cause === undefined ? {} : { cause });
-    this.abandon(withRefusal(error, refusal));
+    this.abandon(new CallError(outcome, reason, message, cause === undefined ? {} : { cause }));
   }
 
   /** Fails the call with a given error. */
@@ -292,8 +290,8 @@ export class Batch implements Linked<Batch> {
   }
 
   /** Fails all calls. */
-  fail(reason: CallErrorReason, message: string, refusal?: RefusalCode): void {
-    for (const call of this.calls) call.fail(reason, message, undefined, refusal);
+  fail(reason: CallErrorReason, message: string): void {
+    for (const call of this.calls) call.fail(reason, message);
   }
 
   /** The time from which the reply counts as late, in monotonic milliseconds: the send time plus any long-poll wait. */

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import type { RefusalCode } from "../../../../common/encoding/wire_messages.ts";
 import { StorageError } from "../../../../common/ports/file_system.ts";
 import { codeOf } from "../../../../common/ports/network.ts";
 import { shareAcrossCopies } from "../../../../common/errors/errors.ts";
@@ -57,20 +56,9 @@ export class CallError extends Error {
   }
 }
 
-/** A {@link CallError} with the property that only Balsa reads. */
-export interface InternalCallError extends CallError {
-  /** Why the server rejected the request, if a client acts on that reason. */
-  readonly refusal?: RefusalCode;
-}
-
 /** Whether a call's failure may go away by itself, so that a stream should try again. */
 export function isOutage(error: unknown): error is CallError {
   return error instanceof CallError && !["invalid", "forbidden", "closed", "replaced"].includes(error.reason);
-}
-
-/** Sets an error's `refusal`. It is not enumerable, so that a program's logs do not show it. */
-export function withRefusal<Failure extends Error>(error: Failure, refusal: RefusalCode | undefined): Failure {
-  return refusal === undefined ? error : Object.defineProperty(error, "refusal", { value: refusal });
 }
 
 /**
