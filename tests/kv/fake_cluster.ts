@@ -13,7 +13,6 @@ import type { Operation } from "../../kv/operations/mod.ts";
 import type { KvQuery } from "../../kv/operations/queries.ts";
 import { KvMachine, type KvMachineOptions } from "../../kv/machine/machine.ts";
 import { setImmediate } from "node:timers";
-import { currentVersion } from "../../raft/core/version.ts";
 import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 import type { ServiceRequest } from "../../raft/rsm/service/protocol.ts";
 import { itemReply } from "../../raft/rsm/service/replies.ts";
@@ -91,16 +90,13 @@ export class FakeCluster implements AsyncDisposable {
   named: readonly string[] = [];
   readonly #listeners = new Map<string, WireListener>();
   readonly #servers: RpcServer<Request>[] = [];
-  readonly #version: number;
 
-  private constructor(count: number, version: number) {
-    this.#version = version;
+  private constructor(count: number) {
     this.addresses = Array.from({ length: count }, (_, at) => `10.0.0.${at + 1}:7000`);
   }
 
-  /** Starts `count` servers that announce `version` in the handshake. */
-  static async start(count: number, version = currentVersion): Promise<FakeCluster> {
-    const cluster = new FakeCluster(count, version);
+  static async start(count: number): Promise<FakeCluster> {
+    const cluster = new FakeCluster(count);
     for (const address of cluster.addresses) await cluster.startServer(address);
     return cluster;
   }
@@ -122,7 +118,6 @@ export class FakeCluster implements AsyncDisposable {
     const listener = await WireListener.listen(this.network, address, {
       clusterName: "fake",
       nodeId: address,
-      version: this.#version,
       clock,
       clusterId: () => clusterId,
       addresses: () => this.named,

@@ -6,7 +6,10 @@
 import { assertEquals } from "@std/assert";
 import { KvMachine } from "../../kv/machine/machine.ts";
 import type { Operation } from "../../kv/operations/mod.ts";
-import type { Outcome } from "../../kv/state/store.ts";
+import { type Outcome, Store } from "../../kv/state/store.ts";
+import { currentVersion } from "../../raft/core/version.ts";
+import { startUnder } from "../../kv/legacy/stores.ts";
+import { rulesOf } from "../../kv/legacy/versions.ts";
 
 /** Restores a snapshot's slices into a machine, by default a new one. */
 export function restoredFrom(slices: Iterable<Uint8Array>, into = new KvMachine()): KvMachine {
@@ -16,16 +19,32 @@ export function restoredFrom(slices: Iterable<Uint8Array>, into = new KvMachine(
   return into;
 }
 
+/** Returns an empty store in the form in which it starts at an earlier cluster version. */
+export function storeAt(version: number): Store {
+  const store = new Store();
+  startUnder(rulesOf(version), store, undefined);
+  return store;
+}
+
 /** A state machine that starts with one lease, whose id is 1. */
 export class Replica {
   machine = new KvMachine();
   nowMs = 1_800_000_000_000;
   #sequence = 0;
+  #version = currentVersion;
 
   /** Runs `operations`, which must succeed. */
   constructor(...operations: Operation[]) {
     this.run({ kind: "grantLease", ttlMs: 2_000_000_000 });
-    for (const operation of operations) assertEquals(typeof this.run(operation), "number");
+    this.#runAll(operations);
+  }
+
+  /** Returns a replica that starts at an earlier cluster version. */
+  static at(version: number, ...operations: Operation[]): Replica {
+    const replica = new Replica();
+    replica.switchTo(version);
+    replica.#runAll(operations);
+    return replica;
   }
 
   get keys(): string[] {
@@ -39,6 +58,11 @@ export class Replica {
 
   run(operation: Operation): Outcome {
     return this.machine.apply(operation, { sequence: ++this.#sequence, clusterTimeMs: this.nowMs });
+  }
+
+  switchTo(version: number): void {
+    this.#version = version;
+    this.machine.usesVersion(version);
   }
 
   /** Advances cluster time, runs one `expireKeys` command, and returns the number of keys that it deleted. */
@@ -55,5 +79,10 @@ export class Replica {
 
   restart(slices: Iterable<Uint8Array> = this.machine.snapshot()): void {
     this.machine = restoredFrom(slices);
+    this.machine.usesVersion(this.#version);
+  }
+
+  #runAll(operations: readonly Operation[]): void {
+    for (const operation of operations) assertEquals(typeof this.run(operation), "number");
   }
 }

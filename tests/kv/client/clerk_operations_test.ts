@@ -36,10 +36,10 @@ slow.test("Clerk: delete, deletePrefix, rename and increment execute exactly onc
     for (let n = 0; n < 2500; n++) void clerk.put(`p${n}`, "v");
     await clerk.put("q", "v");
     assertEquals(await withLostReplies(cluster, () => clerk.deletePrefix("p")), 2500);
-    assertEquals((await clerk.keys()).entries, [{ key: "n", version: 2 }, { key: "q", version: 1 }]);
+    assertEquals((await clerk.keys()).entries, [{ key: "n", version: 3 }, { key: "q", version: 2 }]);
     assertEquals(await withLostReplies(cluster, () => clerk.rename("q", "n")), true);
     assertEquals(await withLostReplies(cluster, () => clerk.rename("q", "n")), false);
-    assertEquals([await clerk.getWithVersion("n"), await clerk.count()], [{ value: "v", version: 3 }, 1]);
+    assertEquals([await clerk.getWithVersion("n"), await clerk.count()], [{ value: "v", version: 4 }, 1]);
   });
 });
 

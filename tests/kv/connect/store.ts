@@ -17,6 +17,7 @@ import {
   type WriteResult,
   writeStatuses,
 } from "../../../kv/state/open_kv/messages.ts";
+import type { Store } from "../../../kv/state/store.ts";
 import { ConnectTable } from "../../../kv/state/open_kv/table.ts";
 import { inspect } from "node:util";
 import { deserialize, serialize } from "node:v8";
@@ -72,9 +73,9 @@ export class LocalTable implements ConnectStore {
   }
 
   /** Applies mutations. Returns the version, "check failed", or the reason for the rejection. */
-  do(mutations: readonly Mutation[], checks: readonly Check[] = []): number | string {
+  do(mutations: readonly Mutation[], checks: readonly Check[] = [], store?: Store): number | string {
     const context = { sequence: ++this.sequence, clusterTimeMs: this.nowMs };
-    const { status, version, problem } = this.table.write(write(mutations, checks), context);
+    const { status, version, problem } = this.table.write(write(mutations, checks), context, store);
     return status === writeStatuses.checkFailure ? "check failed" : status === 0 ? problem : version;
   }
 

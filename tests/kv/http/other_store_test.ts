@@ -21,9 +21,9 @@ async function firstEvent(client: ApiClient, lastId?: string): Promise<{ event: 
 slow.test("event ids: one of another store is not resumed, even if both stores have its index", async () => {
   const start = (simulation: Simulation) => new KvCluster(simulation, { size: 1 });
   let ids = { tab: "", api: "" };
-  // Indexes start at the clock's time. The first store is younger, but the second passes it.
+  // Indexes start at the time of the first command. The first store is younger, but the second passes it.
   await simulate({ seed: 1, start }, async (cluster, simulation) => {
-    await simulation.sleep(10);
+    await simulation.sleep(25);
     await cluster.startAll();
     const clerk = cluster.client();
     await clerk.put("{s}/a", "former");

@@ -4,6 +4,7 @@ import { Buffer } from "node:buffer";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import { firstVersions } from "../../../kv/legacy/versions.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 import { drawVariedCommand } from "../../support/varied_commands.ts";
 import { Driver } from "../state/collections/driver.ts";
@@ -39,7 +40,7 @@ Deno.test("compact store: replay and restore agree on every table, and no write 
       if (operation.kind === "grantLease") leases.splice(0, leases.length - 2, replaying.sequence);
       if (typeof outcome !== "object" || !("reason" in outcome) || outcome.reason !== "storeFull") return;
       assert(!operation.kind.startsWith("delete"), where);
-      if (replaying.store.isCompact) refusals++;
+      if (replaying.store.accounting.format.isCompact) refusals++;
     };
     for (let step = 1; step <= 800; step++) {
       restoring.nowMs = replaying.nowMs += 3;
@@ -47,7 +48,7 @@ Deno.test("compact store: replay and restore agree on every table, and no write 
       if (step % 20 === 0) replaying.machine.expiryOperations(replaying.nowMs).forEach(apply);
       if (step === 220) {
         const legacyBytes = replaying.store.bytes;
-        for (const driver of [replaying, restoring]) driver.switchTo(firstVersions.isCompact);
+        for (const driver of [replaying, restoring]) driver.switchTo(currentVersion);
         assert(replaying.store.bytes < legacyBytes);
       }
       if (step % 50 !== 0) continue;

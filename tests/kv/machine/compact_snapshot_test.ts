@@ -10,6 +10,7 @@ import { CborError, type CborValue } from "../../../raft/common/encoding/cbor.ts
 import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
 import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 import { endFrame, frameOf } from "../../../raft/common/encoding/snapshot_frames.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
 import { flipBits } from "../../support/bit_flips.ts";
 import { slow } from "../../support/slow.ts";
 import { setThresholds } from "../../support/thresholds.ts";
@@ -35,6 +36,8 @@ function entriesOf({ state }: KvMachine): { key: string; value: string | Uint8Ar
 
 function smallStore(version: number): Driver {
   const driver = new Driver(version);
+  // The released bytes count the command `keepVersions`, which only an earlier version needs.
+  driver.sequence = 1;
   driver.run(put("c@i/t/x/ид", "ид"), put("c@i/t/x/ия", "other"), put("key", "key"), put("key", "é"));
   driver.run({ kind: "put", key: "keys", value: Uint8Array.of(0xff) });
   return driver;
@@ -54,8 +57,8 @@ function smallSnapshot(rows = smallRows, version = 6): Uint8Array {
 
 Deno.test("compact snapshot: keeps its released bytes, whenever the store has switched", () => {
   const switched = smallStore(legacy);
-  switched.switchTo(firstVersions.isCompact);
-  for (const { machine } of [smallStore(firstVersions.isCompact), switched]) {
+  switched.switchTo(currentVersion);
+  for (const { machine } of [smallStore(firstVersions.isCompact), smallStore(currentVersion), switched]) {
     assertEquals(snapshotOf(machine), smallSnapshot());
     assertEquals(entriesOf(restored(smallSnapshot())), entriesOf(machine));
   }
@@ -123,7 +126,7 @@ const layouts: Record<string, Record<string, number>> = {
 for (const [layout, thresholds] of Object.entries(layouts)) {
   slow.test(`compact snapshot: restores, checks and exports every kind of entry, with ${layout}`, async () => {
     using _thresholds = setThresholds(thresholds);
-    const { machine } = variedStore(firstVersions.isCompact);
+    const { machine } = variedStore(currentVersion);
     const snapshot = snapshotOf(machine);
     const copy = restored(snapshot);
     assertEquals([entriesOf(copy), copy.statistics()], [entriesOf(machine), machine.statistics()]);
@@ -134,13 +137,13 @@ for (const [layout, thresholds] of Object.entries(layouts)) {
     const old = snapshotOf(variedStore(legacy).machine);
     assertEquals(await exported(snapshot), await exported(old));
     const converted = restored(old);
-    converted.usesVersion(firstVersions.isCompact);
+    converted.usesVersion(currentVersion);
     assertEquals(snapshotOf(converted), snapshot);
   });
 }
 
 slow.test("compact snapshot: is no larger than the charge, also of index entries with long prefixes and ids", () => {
-  const driver = new Driver(firstVersions.isCompact);
+  const driver = new Driver();
   driver.apply({ kind: "keepVersions", above: 2 ** 40 });
   for (let at = 0; at < 1_000; at++) {
     const id = `${at}`.padEnd(200, "я");
@@ -154,7 +157,7 @@ slow.test("compact snapshot: an export for a client is the same at every version
   const all = { kind: "range", prefix: "", from: "", to: null, cursor: null, limit: 1 } as const;
   const excerptAt = (version: number) =>
     joined(copied(variedStore(version).machine.excerpt({ ...all, reverse: false, keysOnly: false })!));
-  assertEquals(excerptAt(firstVersions.isCompact), excerptAt(legacy));
+  assertEquals(excerptAt(currentVersion), excerptAt(legacy));
 });
 
 for (const [layout, thresholds] of Object.entries(layouts)) {
@@ -165,7 +168,7 @@ for (const [layout, thresholds] of Object.entries(layouts)) {
     const unread = driver.machine.snapshot();
     const begun = Iterator.from(driver.machine.snapshot());
     const start = [begun.next().value!.slice(), begun.next().value!.slice()];
-    driver.switchTo(firstVersions.isCompact);
+    driver.switchTo(currentVersion);
     driver.run(put("long/é", "new"), { kind: "append", key: "appended/9", value: "more" }, put("users/id a", {}));
     assertEquals(joined(copied(unread)), expected);
     assertEquals(joined([...start, ...copied(begun)]), expected);
@@ -174,13 +177,13 @@ for (const [layout, thresholds] of Object.entries(layouts)) {
 
 Deno.test("compact snapshot: is not written with a value that has changed in memory", () => {
   for (const key of ["key", "keys", "c@i/t/x/ия"]) {
-    const { machine, store } = smallStore(firstVersions.isCompact);
+    const { machine, store } = smallStore(currentVersion);
     flipBits(store, key);
     assertThrows(() => snapshotOf(machine), CorruptStateError, key);
   }
 });
 
-for (const version of [legacy, firstVersions.isCompact]) {
+for (const version of [legacy, currentVersion]) {
   Deno.test(`a lenient restore finds a wrong value of version ${version}, and remembers it after the switch`, () => {
     const snapshot = snapshotOf(smallStore(version).machine);
     const offset = new TextDecoder("latin1").decode(snapshot).indexOf("other");
@@ -189,7 +192,7 @@ for (const version of [legacy, firstVersions.isCompact]) {
       assertThrows(() => restored(wrong), WrongContentsError);
       const lenient = new LenientRestore();
       const machine = restored(wrong, undefined, { lenient: () => lenient });
-      machine.usesVersion(firstVersions.isCompact);
+      machine.usesVersion(currentVersion);
       machine.apply({ kind: "append", key: "c@i/t/x/ия", value: "!" }, { sequence: 7, clusterTimeMs: 2 });
       assertEquals([lenient.doubts()?.keys, lenient.doubts()?.mayBeMore], [["c@i/t/x/ия"], false]);
       lenient.acceptValues();

@@ -1,6 +1,6 @@
 /** Where a snapshot's frames of entries end. */
 import { assertEquals } from "@std/assert";
-import { entriesFrame } from "../../../kv/machine/snapshot.ts";
+import { compactEntriesFrame } from "../../../kv/machine/snapshot.ts";
 import { FrameReader } from "../../../raft/common/encoding/snapshot_frames.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 import { Replica } from "../replica.ts";
@@ -12,7 +12,7 @@ function entriesPerFrame(valueSizes: readonly number[]): number[] {
   const counts: number[] = [];
   const reader = new FrameReader((item) => {
     const [kind, fields] = item as [unknown, unknown[]];
-    if (kind === entriesFrame) counts.push(fields.length / 3);
+    if (kind === compactEntriesFrame) counts.push(fields.length / 4);
   });
   reader.push(snapshotOf(new Replica(...puts).machine));
   return counts;

@@ -67,7 +67,6 @@ slow.test("expired ranges: a stale read skips any number of keys with little wor
   const put = (key: string, ttlMs: number): void => void replica.run({ kind: "putWithTtl", key, value: "", ttlMs });
   for (let at = 100_000; at < 152_000; at++) put(`a${at}`, 10);
   for (const key of ["a8", "a9", "b"]) put(key, 1_000);
-  machine.usesVersion(9);
   const all = rangeOf("a");
   const tenThousand = rangeOf("a10");
   const batch = new Array<RangeQuery>(32).fill(tenThousand);
@@ -109,7 +108,6 @@ slow.test("expired ranges: a few expired keys hold up no transaction, however ma
   const queues = Array.from({ length: 51 }, (_, at) => rangeOf(`queue/${100 + at}`));
   for (const { prefix } of queues) putMany(prefix, 1_000);
   putMany("session/", 10);
-  machine.usesVersion(9);
   machine.clock = { ...realClock, wallMs: () => replica.nowMs + 10 };
   const nested = queues.map(({ prefix }) => ({ ...rangeOf(""), from: prefix }));
   const txns = [txnOf(...queues), txnOf(...nested), txnOf(...queues.map(() => rangeOf("session/")))];

@@ -3,8 +3,9 @@ import { assert, assertEquals } from "@std/assert";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { WriteStep } from "../../../kv/operations/steps.ts";
 import { isExpiryMark } from "../../../kv/values.ts";
-import { firstVersions } from "../../../kv/legacy/versions.ts";
+import { firstVersions, rulesOf } from "../../../kv/legacy/versions.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
 
 const key = "k";
 const ttlMs = 5_000;
@@ -33,7 +34,7 @@ function marksOf(version: number, write: Operation, elapsedMs: number, removal: 
   // With so short a history, some changes are read from the archive.
   const machine = new KvMachine({
     maxEvents: 1,
-    cluster: { clusterVersion: () => version, quotaBytes: () => 2 ** 30 },
+    cluster: { rules: () => rulesOf(version), quotaBytes: () => 2 ** 30 },
   });
   let sequence = 0;
   const run = (operation: Operation, atMs: number) =>
@@ -49,7 +50,7 @@ function marksOf(version: number, write: Operation, elapsedMs: number, removal: 
 
 for (const [name, removal] of Object.entries(removals)) {
   Deno.test(`expiry reports: ${name}`, () => {
-    for (const version of [firstVersions.hidesExpiredKeys - 1, firstVersions.hidesExpiredKeys]) {
+    for (const version of [firstVersions.hidesExpiredKeys - 1, currentVersion]) {
       assertEquals(marksOf(version, put, ttlMs, removal), [false]);
       for (const [lifetime, write] of Object.entries(puts)) {
         const marks = [ttlMs - 1, ttlMs].map((elapsedMs) => marksOf(version, write, elapsedMs, removal));

@@ -1,6 +1,5 @@
 /** Tests the commands and snapshots of the key/value state machine as a whole. */
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
-import { keyOverheadBytes } from "../../../kv/limits.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KvQuery } from "../../../kv/operations/queries.ts";
@@ -118,18 +117,19 @@ Deno.test("KvMachine: rename moves a value and its lease to another key", () => 
   run({ kind: "put", key: "b", value: "old" });
   assertEquals(run({ kind: "rename", key: "a", to: "a" }), 1);
   assertEquals([run({ kind: "rename", key: "a", to: "b" }), found()], [2, [["b", Uint8Array.of(1), 2]]]);
-  assertEquals([run({ kind: "rename", key: "b", to: "c" }), found()], [1, [["c", Uint8Array.of(1), 1]]]);
+  assertEquals([run({ kind: "rename", key: "b", to: "c" }), found()], [2, [["c", Uint8Array.of(1), 2]]]);
   const changes = machine.history.read({ isPrefix: true, key: "" }, { index: sequence, offset: 0 }, 1000);
   assert(changes.kind === "changes");
-  assertEquals(changes.changes.map(({ key, version }) => [key, version]), [["c", 1], ["b", 0]]);
+  assertEquals(changes.changes.map(({ key, version }) => [key, version]), [["c", 2], ["b", 0]]);
   run({ kind: "put", key: "free", value: "" });
   run({ kind: "rename", key: "free", to: "d" });
-  assertEquals([run({ kind: "revokeLease", lease }), found()], [1, [["d", "", 1]]]);
+  assertEquals([run({ kind: "revokeLease", lease }), found()], [1, [["d", "", 3]]]);
 });
 
 Deno.test("KvMachine: rename fails and changes nothing when the store is full", () => {
-  const machine = new KvMachine({ maxBytes: 10 + keyOverheadBytes });
+  const machine = new KvMachine();
   apply(machine, 1, { kind: "put", key: "k", value: "12345" });
+  machine.state.store.setQuota(machine.state.store.bytes + 4);
   const before = machine.statistics();
   assertEquals(apply(machine, 2, { kind: "rename", key: "k", to: "l" }), { kind: "failed", reason: "storeFull" });
   assertEquals(machine.statistics(), before);
@@ -198,9 +198,10 @@ Deno.test("KvMachine: a snapshot preserves the sequence number and cluster time 
   assertEquals(copy.state.clusterTimeMs, lockedMs + 2000);
 });
 
-Deno.test("KvMachine: a snapshot preserves the highest version of any deleted key, but only once monotonic key versions are enabled", () => {
+Deno.test("KvMachine: a snapshot preserves the highest version of any deleted key, but before cluster version 13 only after keepVersions", () => {
   const [old, machine] = [new KvMachine(), new KvMachine()];
   for (const one of [old, machine]) {
+    one.usesVersion(5);
     apply(one, 1, { kind: "put", key: "a", value: "1" });
     apply(one, 2, { kind: "put", key: "a", value: "2" });
     apply(one, 3, { kind: "delete", key: "a" });
@@ -350,9 +351,13 @@ slow.test("KvMachine: a corrupt snapshot is either rejected without changing the
       assert(error instanceof Error && /^(?:Shape|Cbor)Error$/.test(error.name), String(error));
       continue;
     }
-    // A corrupt expiry time of a lock or lease may go unnoticed, since the hash does not cover it. A corrupt key or
-    // value must be detected.
-    assertEquals(target.statistics(), original.statistics(), `bit flipped in byte ${at}`);
+    // A corrupt quota, or expiry time of a lock or lease, may go unnoticed, since the hash does not cover it. A corrupt
+    // key or value must be detected.
+    assertEquals(
+      { ...target.statistics(), quotaBytes: 0 },
+      { ...original.statistics(), quotaBytes: 0 },
+      `bit flipped in byte ${at}`,
+    );
     accepted++;
   }
   assert(accepted < snapshot.length / 4, `${accepted} of ${snapshot.length} bit flips were not detected`);

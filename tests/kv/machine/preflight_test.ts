@@ -2,13 +2,11 @@
 import { assertEquals } from "@std/assert";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { KvQuery } from "../../../kv/operations/queries.ts";
-import { currentVersion } from "../../../raft/core/version.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 
-function withExpiringKey(version: number) {
+function withExpiringKey() {
   const clock = new ManualClock();
   const machine = new KvMachine({ clock });
-  machine.usesVersion(version);
   let sequence = 0;
   const put = (key: string, ttlMs: number) =>
     machine.apply(
@@ -27,7 +25,7 @@ function queriesOf(key: string): KvQuery[] {
 }
 
 Deno.test("preflight: only answers with an overdue key are outdated, until the log catches up", () => {
-  const { clock, machine, preflight, put } = withExpiringKey(currentVersion);
+  const { clock, machine, preflight, put } = withExpiringKey();
   clock.advanceNow(99);
   assertEquals(preflight.overdueAtMs(), null);
   clock.advanceNow(51);
@@ -50,7 +48,7 @@ Deno.test("preflight: only answers with an overdue key are outdated, until the l
 });
 
 Deno.test("preflight: a listing is outdated once all keys of one of its folders are overdue", () => {
-  const { clock, machine, preflight, put } = withExpiringKey(currentVersion);
+  const { clock, machine, preflight, put } = withExpiringKey();
   put("in/gone/1", 200);
   put("in/mixed/1", 100);
   put("in/mixed/2", 60_000);

@@ -7,6 +7,7 @@ import { everything } from "../../../kv/state/query/plan.ts";
 import type { KeyCalls } from "../../../mod.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { ShardedWorld } from "../../support/sharded_world.ts";
 import { simulatedTests } from "../../support/simulate.ts";
@@ -101,7 +102,7 @@ for (const isSharded of [false, true]) {
 
 Deno.test("long queries: one collection cannot take all places of a node", () => {
   using _ = setThresholds({ "kvScan.sliceWork": 1 });
-  const driver = new Driver(12, { clock: new ManualClock() });
+  const driver = new Driver(currentVersion, { clock: new ManualClock() });
   driver.run(...listOf(20, (at) => put(`${at % 2 === 0 ? "big" : "small"}/${at}`, {})));
   const plan = formatPlan({ ...everything, where: [{ path: "a", operator: "in", values: [1] }] });
   const waiter = { waitMs: maxScanMs, answer: () => {}, isWanted: () => true };

@@ -9,10 +9,10 @@ import { execute } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import type { Comparison, Transaction } from "../../../kv/operations/transaction.ts";
 import type { Value } from "../../../kv/values.ts";
-import { currentVersion } from "../../../raft/core/version.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { measure } from "../../../kv/state/encoded_value.ts";
 import { valueOf } from "../../../kv/state/entry.ts";
+import { rulesOf } from "../../../kv/legacy/versions.ts";
 import { slow } from "../../support/slow.ts";
 
 /** Runs a transaction without leases. */
@@ -24,7 +24,7 @@ function transactOn(store: Store, transaction: Transaction): Outcome {
     locks: new LockTable(),
     table: new ConnectTable(),
     idempotency: new IdempotencyTable(),
-    cluster: { clusterVersion: () => currentVersion, quotaBytes: () => Infinity },
+    cluster: { rules: rulesOf, quotaBytes: () => Infinity },
   };
   return execute(state, transaction, { sequence: 1, clusterTimeMs: 0 });
 }
@@ -85,8 +85,8 @@ Deno.test("transaction: writes are applied in order, and each sees the earlier o
     else: [],
   });
   assertEquals(outcome, 1);
-  assertEquals([store.read("k").value, store.read("k").version], ["c", 1]);
-  assertEquals([store.read("n").value, store.read("n").version], ["5", 2]);
+  assertEquals([store.read("k").value, store.read("k").version], ["c", 3]);
+  assertEquals([store.read("n").value, store.read("n").version], ["5", 4]);
 });
 
 Deno.test("transaction: a failed write rolls back all earlier writes, including versions and sizes", () => {
@@ -130,7 +130,6 @@ Deno.test("transaction: a failed write rolls back all earlier writes, including 
 
 Deno.test("transaction: a deletion that is rolled back does not affect the versions of new keys", () => {
   const store = new Store();
-  store.keepVersions(0);
   for (const value of ["1", "2", "3"]) store.put("a", value);
   store.put("text", "t");
   const then: KeyWrite[] = [{ kind: "delete", key: "a" }, { kind: "put", key: "new", value: "" }];
@@ -159,18 +158,18 @@ slow.test("transaction: random transactions are atomic, and match the same write
       const entries = (): { key: string; value: Value; version: number }[] =>
         [...store.entries.range()].map(([key, entry]) => ({ key, value: valueOf(entry), version: entry.version }));
       const before = entries();
-      const hash = store.hash();
+      const [hash, deletedVersion] = [store.hash(), store.deletedVersion];
       const writes = Array.from({ length: pick(8) }, write);
       const outcome = transactOn(store, { kind: "transaction", comparisons: [], then: writes, else: [] });
       if (typeof outcome !== "number") {
         assertEquals(outcome.kind, "operationFailed");
         failures++;
         assertEquals(store.hash(), hash, `seed ${seed}`);
-        assertEquals(entries(), before);
+        assertEquals([entries(), store.deletedVersion], [before, deletedVersion]);
         continue;
       }
       // Applied one by one to a copy, the same writes produce the same store.
-      const copy = new Store();
+      const copy = Object.assign(new Store(), { deletedVersion });
       for (const entry of before) copy.reload(entry.key, { ...entry, ...measure(entry.value), legacy: null });
       for (const one of writes) {
         assertEquals(transactOn(copy, { kind: "transaction", comparisons: [], then: [one], else: [] }), 1);

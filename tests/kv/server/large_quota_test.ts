@@ -1,13 +1,11 @@
-/** Tests quotas above 2 GiB, and the default quota around the switch to cluster version 12. */
+/** Tests quotas above 2 GiB. */
 import { assertEquals } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import process from "node:process";
 import { maxQuotaBytes, maxStoreBytes } from "../../../kv/limits.ts";
-import { kvProtocol } from "../../../kv/protocol.ts";
-import { quotaFor, QuotaPolicy } from "../../../kv/server/quota.ts";
-import { groupCommandCodec } from "../../../kv/shards/commands.ts";
+import { quotaFor } from "../../../kv/server/quota.ts";
 import { fitsAllowance } from "../../../kv/state/memory.ts";
-import { firstVersions } from "../../../kv/legacy/versions.ts";
+import { rulesOf } from "../../../kv/legacy/versions.ts";
 import { pretendV8Flags } from "../../support/pretended_flags.ts";
 import { simulate } from "../../support/simulate.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
@@ -24,55 +22,32 @@ function machineOf(totalBytes: number) {
   return stack;
 }
 
-Deno.test("large quota: the default does not rise before the switch", () => {
-  using _machine = machineOf(1920 * mebibyte);
-  const node = { version: firstVersions.isCompact, clusterVersion: firstVersions.isCompact - 1 };
-  const state = { quotaBytes: 512 * mebibyte, storeBytes: 100, countsMemory: true, isFirstTerm: false };
-  const policy = new QuotaPolicy({}, { node }, () => state);
-  assertEquals([policy.isReached, policy.next() / mebibyte], [true, 512]);
-  node.clusterVersion = firstVersions.isCompact;
-  assertEquals([policy.isReached, policy.next() / mebibyte], [false, 768]);
-});
-
 Deno.test("large quota: a node that cannot read its memory assumes no more than 2 GiB fit", () => {
   using _machine = machineOf(0);
   assertEquals(quotaFor() <= maxStoreBytes, true);
 });
 
-Deno.test("large quota: the commands that set it need cluster version 12", () => {
-  const versions = [maxStoreBytes, maxStoreBytes + 1].map((bytes) => [
-    kvProtocol.sinceOf({ kind: "setQuota", bytes }),
-    groupCommandCodec.sinceOf({ kind: "open", term: 1, quotaBytes: bytes }),
-  ]);
-  assertEquals(versions, [[0, 0], [firstVersions.isCompact, firstVersions.isCompact]]);
-});
-
 Deno.test("large quota: the allowance of locks stops growing at 2 GiB", () => {
-  const cluster = { clusterVersion: () => firstVersions.isCompact, quotaBytes: () => maxQuotaBytes };
+  const cluster = { rules: rulesOf, quotaBytes: () => maxQuotaBytes };
   assertEquals([0, 1].map((added) => fitsAllowance("locks", 256 * mebibyte, added, cluster)), [true, false]);
 });
 
-Deno.test("large quota: it waits for the switch, says so, and survives a snapshot", () => {
+Deno.test("large quota: it is reported, and survives a snapshot", () => {
   const logged: string[] = [];
   const start = (simulation) =>
     new KvCluster(simulation, {
-      upgradeAfterMs: 20_000,
       onEvent: ({ event, message }) => void (event.startsWith("quota") && logged.push(message)),
     });
   return simulate({ start, limitMs: 300_000 }, async (cluster) => {
     const allHave = (bytes) => () => cluster.ids.every((id) => cluster.server(id).status().quotaBytes === bytes);
-    await cluster.startAll({ version: firstVersions.isCompact - 1, quotaBytes: gibibyte });
+    await cluster.startAll({ quotaBytes: gibibyte });
     await cluster.client().put("k", "v");
     await cluster.until("the first quota", allHave(gibibyte));
     await cluster.stopAll();
     await cluster.startAll({ quotaBytes: maxQuotaBytes, maxRaftState: 4096 });
-    await cluster.until("the former maximum", allHave(maxStoreBytes));
     await cluster.until("the wanted quota", allHave(maxQuotaBytes), 60_000);
     assertEquals(logged.slice(1), [
-      "The quota is now 2048 MiB instead of 1024 MiB, on the way to 65536 MiB from --quota; 0 MiB are in use",
-      "The quota stays at 2048 MiB, with 0 MiB in use. It should be 65536 MiB, from --quota, but more needs " +
-      "cluster version 12; it rises when the upgrade is finished",
-      "The quota is now 65536 MiB instead of 2048 MiB, from --quota; 0 MiB are in use",
+      "The quota is now 65536 MiB instead of 1024 MiB, from --quota; 0 MiB are in use",
     ]);
     const clerk = cluster.client();
     const { lastApplied } = cluster.server("n1").status();

@@ -7,7 +7,6 @@ import { join } from "node:path";
 import process from "node:process";
 import { KvServer } from "../../../mod.ts";
 import { QuotaPolicy } from "../../../kv/server/quota.ts";
-import { currentVersion } from "../../../raft/core/version.ts";
 import { pretendV8Flags } from "../../support/pretended_flags.ts";
 import { slow } from "../../support/slow.ts";
 
@@ -38,9 +37,8 @@ const cases = [
 for (const { name, quota, storeBytes = 100, isFirstTerm = false, options = {}, container, expected } of cases) {
   Deno.test(`quota on a small machine: ${name}`, () => {
     using _machine = smallMachine(container);
-    const node = { version: currentVersion, clusterVersion: currentVersion };
-    const state = { quotaBytes: quota * mebibyte, storeBytes, countsMemory: true, isFirstTerm };
-    const policy = new QuotaPolicy(options, { node }, () => state);
+    const state = { quotaBytes: quota * mebibyte, storeBytes, isFirstTerm };
+    const policy = new QuotaPolicy(options, {}, () => state);
     assertEquals(policy.next() / mebibyte, expected);
     assertEquals(policy.isReached, quota === expected);
   });

@@ -9,6 +9,7 @@ import { groupSlices } from "../../../kv/shards/machine/snapshot.ts";
 import { firstConfiguration, type GroupId, type ShardConfiguration } from "../../../kv/shards/config.ts";
 import { CopyReaders } from "../../../kv/shards/machine/copy_readers.ts";
 import { type GroupResult, ShardGroupMachine } from "../../../kv/shards/machine/machine.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
 
 /** A group's state machine, which executes commands as if they came from its log. */
 export class Group {
@@ -16,8 +17,9 @@ export class Group {
   #index = 0;
 
   /** Creates the group, and applies the "open" command that allows it to serve in term 1. */
-  constructor(id: number) {
+  constructor(id: number, version = currentVersion) {
     this.machine = new ShardGroupMachine(id);
+    this.machine.usesVersion(version, 0);
     this.run({ kind: "open", term: 1, quotaBytes: 10_000 });
   }
 
@@ -93,13 +95,13 @@ export function configuration(number: number, ...shards: GroupId[]): ShardConfig
 /**
  * Returns three groups at configuration 1. The first group owns both shards. Shard 1 contains a session and a value.
  */
-export function threeGroups(): {
+export function threeGroups(version = currentVersion): {
   readonly one: Group;
   readonly two: Group;
   readonly three: Group;
   readonly session: number;
 } {
-  const [one, two, three] = [new Group(1), new Group(2), new Group(3)];
+  const [one, two, three] = [new Group(1, version), new Group(2, version), new Group(3, version)];
   configureAll([one, two, three], firstConfiguration(2), configuration(1, 1, 1));
   const session = one.openSession(1);
   assertEquals(one.append(1, session, 1, "x".repeat(100)), { kind: "results", results: [1] });

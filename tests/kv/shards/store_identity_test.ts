@@ -8,17 +8,11 @@ import { addIndex } from "../../../kv/shards/combined_index.ts";
 import { groupCommandCodec } from "../../../kv/shards/commands.ts";
 import { firstConfiguration, maxShardCount } from "../../../kv/shards/config.ts";
 import { ShardGroupMachine } from "../../../kv/shards/machine/machine.ts";
-import {
-  continues,
-  firstShardSequence,
-  newStoreId,
-  restoredSequence,
-  supersedes,
-} from "../../../kv/shards/store_identity.ts";
-import { currentVersion } from "../../../raft/core/version.ts";
-import { firstVersions } from "../../../raft/legacy/versions.ts";
+import { continues, newStoreId, restoredSequence, supersedes } from "../../../kv/shards/store_identity.ts";
 import { maxCounter } from "../../../raft/common/encoding/fields.ts";
 import { realClock, realRandom } from "../../../raft/common/ports/clock.ts";
+import { firstShardSequenceBefore13 } from "../../../kv/legacy/moves.ts";
+import { firstSequence, shardScale } from "../../../raft/rsm/service/sequence.ts";
 import { configuration } from "./some_groups.ts";
 
 const nowMs = Date.UTC(2027, 0);
@@ -55,20 +49,20 @@ Deno.test("store ids: the lineage is bounded, and keeps the newest stores", () =
 });
 
 Deno.test("sequence numbers: the replicated formulas are unchanged", () => {
-  assertEquals(firstShardSequence(256, nowMs, 12), 3_534_796_800_000);
-  assertEquals(firstShardSequence(maxShardCount, nowMs, 12), 3_534_796_800_000 / 16);
-  assertEquals(firstShardSequence(maxShardCount, nowMs, 13), 16 * nowMs - 2 ** 39);
-  const saved = firstShardSequence(256, nowMs, 13) + 5;
+  assertEquals(firstShardSequenceBefore13(256, nowMs), 3_534_796_800_000);
+  assertEquals(firstShardSequenceBefore13(maxShardCount, nowMs), 3_534_796_800_000 / 16);
+  assertEquals(firstSequence(nowMs, shardScale), 16 * nowMs - 2 ** 39);
+  const saved = firstSequence(nowMs, shardScale) + 5;
   assertEquals(restoredSequence(storeAt(nowMs + 10), saved, nowMs), 16 * nowMs + 160);
   assertEquals(restoredSequence("id of an earlier release", saved, nowMs), 16 * nowMs);
   assert(restoredSequence(storeAt(nowMs - 10), saved, nowMs) > saved + 2 ** 38);
-  for (const version of [12, 13]) {
-    for (const wrongMs of [0, 8e15]) assert(firstShardSequence(1, wrongMs, version) < maxCounter / 4);
+  for (const wrongMs of [0, 8e15]) {
+    assert(Math.max(firstShardSequenceBefore13(1, wrongMs), firstSequence(wrongMs, shardScale)) < maxCounter / 4);
   }
 });
 
 Deno.test("sequence numbers: a restore exceeds 64 restores in a row by 0.17.0, each of which added 2^38", () => {
-  const first = firstShardSequence(1, nowMs, 12);
+  const first = firstShardSequenceBefore13(1, nowMs);
   assert(restoredSequence(storeAt(nowMs), first, nowMs) > first + 64 * 2 ** 38);
 });
 
@@ -86,14 +80,12 @@ Deno.test("sequence numbers: the index of all shards is a safe integer, which ea
 Deno.test("sequence numbers: new shards start at a time-based number only if the configure command sets isScoped", () => {
   for (const isScoped of [false, true]) {
     const machine = new ShardGroupMachine(1);
-    machine.usesVersion(currentVersion, nowMs);
     for (const [index, next] of [firstConfiguration(2), configuration(1, 1, 1)].entries()) {
       const command = groupCommandCodec.decode(
         groupCommandCodec.encode({ kind: "configure", configuration: next, isScoped }),
       );
-      assertEquals(groupCommandCodec.sinceOf?.(command), isScoped ? firstVersions.startsByClock : 0);
       machine.apply(command, { index, term: 1, clusterTimeMs: nowMs });
     }
-    assertEquals(machine.state.serving.get(1)?.sequence, isScoped ? firstShardSequence(2, nowMs, currentVersion) : 0);
+    assertEquals(machine.state.serving.get(1)?.sequence, isScoped ? firstSequence(nowMs, shardScale) : 0);
   }
 });

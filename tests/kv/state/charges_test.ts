@@ -7,18 +7,16 @@ import { Store } from "../../../kv/state/store.ts";
 import type { Value } from "../../../kv/values.ts";
 import { firstVersions } from "../../../kv/legacy/versions.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
+import { storeAt } from "../replica.ts";
 import { received } from "../../support/operations.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 import { drawVariedWrite } from "../../support/varied_writes.ts";
 
-function compactStore(maxBytes?: number): Store {
-  const store = new Store(maxBytes === undefined ? {} : { maxBytes });
-  store.makeCompact();
-  return store;
-}
+const legacyVersion = firstVersions.isCompact - 1;
 
 Deno.test("charges: a key costs its UTF-8, its value and 48 bytes, and an index entry its values, its id and 32", () => {
-  const store = compactStore();
+  const store = new Store();
   const added = (key: string, value: Value): number => {
     const before = store.bytes;
     const predicted = store.bytesOf(key, value) + store.bytesOfStems([], [key]);
@@ -37,8 +35,8 @@ Deno.test("charges: a key costs its UTF-8, its value and 48 bytes, and an index 
 
 Deno.test("charges: a stem counts against the quota, and is freed with its last entry", () => {
   const [first, second] = ["users@i/1/b0#7", "users@i/1/b1#7"];
-  assertEquals(compactStore(145).put(first, "7"), { kind: "failed", reason: "storeFull" });
-  const store = compactStore(146);
+  assertEquals(new Store({ maxBytes: 145 }).put(first, "7"), { kind: "failed", reason: "storeFull" });
+  const store = new Store({ maxBytes: 146 });
   assertEquals(store.put(first, "7"), 1);
   assertEquals([store.bytesOfStems([first], [second]), store.bytesOfStems([first], [])], [0, -110]);
   assertEquals(store.bytesOfStems([], ["users@i/2/b0#7", "users@i/2/b0#8"]), 110);
@@ -47,8 +45,8 @@ Deno.test("charges: a stem counts against the quota, and is freed with its last 
 });
 
 Deno.test("charges: a compact shard may exceed the initial quota, if its group has the space", () => {
-  for (const [store, quotaBytes] of [[new Store(), 2 ** 31], [compactStore(), 2 ** 33]] as const) {
-    assertEquals(store.withSharedQuota(2 ** 33, true, () => store.quotaBytes), quotaBytes);
+  for (const [store, quotaBytes] of [[storeAt(legacyVersion), 2 ** 31], [new Store(), 2 ** 33]] as const) {
+    assertEquals(store.withSharedQuota(2 ** 33, () => store.quotaBytes), quotaBytes);
   }
 });
 
@@ -56,7 +54,7 @@ Deno.test("charges: a sorted run has the effect of single writes, also on keys t
   const keys = ["a", "u@i/1/b0#7", "u@i/1/b1#8", "u@i/2/sx#", "z"];
   const values = ["é", "7", "8", "9", "x".repeat(9_000)];
   for (const isCompact of [false, true]) {
-    const [run, singly] = [0, 1].map(() => isCompact ? compactStore() : new Store());
+    const [run, singly] = [0, 1].map(() => isCompact ? new Store() : storeAt(legacyVersion));
     for (const store of [run, singly]) for (const key of [keys[0], keys[2]]) store.put(key, "old");
     run.putAllUnlimited(keys, values);
     keys.forEach((key, at) => singly.put(key, values[at]));
@@ -93,9 +91,8 @@ function documentedCharge(store: Store): number {
 
 /** Returns a store with the same contents and no history. */
 function rebuilt(store: Store): Store {
-  const copy = new Store();
-  if (store.isCompact) copy.makeCompact();
-  copy.countMemory();
+  const copy = store.accounting.format.isCompact ? new Store() : storeAt(legacyVersion);
+  copy.accounting.format.countsMemory = true;
   for (const { key, value, version } of contentsOf(store)) {
     copy.reload(key, withVersion(owned(entryOf(value, 1)), version));
   }
@@ -106,6 +103,7 @@ function machineAt(clusterVersion: number): KvMachine {
   const machine = new KvMachine();
   machine.usesVersion(clusterVersion);
   machine.bootstrapped(0);
+  machine.apply({ kind: "keepVersions", above: 0 }, { sequence: 0, clusterTimeMs: 1 });
   machine.apply({ kind: "put", key: "text", value: "no number" }, { sequence: 1, clusterTimeMs: 1 });
   return machine;
 }
@@ -125,7 +123,7 @@ Deno.test("charges: after any history, the totals equal a recomputation, and the
       "kvStems.maxCachedStems": 3,
     });
     const random = new SeededRandom(seed);
-    const machines = [machineAt(firstVersions.isCompact - 1), machineAt(firstVersions.isCompact)];
+    const machines = [machineAt(legacyVersion), machineAt(currentVersion)];
     const totalsOf = (store: Store) => [store.bytes, store.hash()];
     for (let sequence = 2; sequence < 400; sequence++) {
       const operation = drawVariedWrite(random);
@@ -136,7 +134,7 @@ Deno.test("charges: after any history, the totals equal a recomputation, and the
       assertEquals(outcomes[0], outcomes[1]);
       if (sequence % 10 !== 0) continue;
       const [legacy, compact] = machines.map(({ state }) => state.store);
-      assertEquals([legacy.isCompact, compact.isCompact], [false, true]);
+      assertEquals([legacy, compact].map(({ accounting }) => accounting.format.isCompact), [false, true]);
       assertEquals(compact.bytes, documentedCharge(compact));
       assertLessOrEqual(compact.bytes, legacy.bytes);
       for (const store of [legacy, compact]) assertEquals(totalsOf(store), totalsOf(rebuilt(store)));
@@ -148,7 +146,7 @@ Deno.test("charges: after any history, the totals equal a recomputation, and the
 
 Deno.test("switch: a snapshot that began before it stays a legacy one", () => {
   using _ = setThresholds({ "kvEntry.smallStoreKeys": 0, "kvPackedMap.leafSize": 4 });
-  const machine = machineAt(firstVersions.isCompact - 1);
+  const machine = machineAt(legacyVersion);
   const random = new SeededRandom(1);
   for (let at = 2; at < 100; at++) machine.apply(drawVariedWrite(random), { sequence: at, clusterTimeMs: at });
   const before = machine.statistics();
@@ -162,12 +160,16 @@ Deno.test("switch: a snapshot that began before it stays a legacy one", () => {
 
 Deno.test("switch: a store that still counts encoded bytes then counts memory, and only data needs a snapshot", () => {
   const machine = new KvMachine();
+  machine.usesVersion(legacyVersion);
   machine.apply({ kind: "put", key: "k", value: "v" }, { sequence: 1, clusterTimeMs: 1 });
   const { store } = machine.state;
   assertEquals(
-    [machine.usesVersion(firstVersions.isCompact - 1), store.bytes, store.countsMemory],
+    [machine.usesVersion(legacyVersion), store.bytes, store.accounting.format.countsMemory],
     [false, 146, false],
   );
-  assertEquals([machine.usesVersion(firstVersions.isCompact), store.bytes, store.countsMemory], [true, 50, true]);
+  assertEquals(
+    [machine.usesVersion(firstVersions.isCompact), store.bytes, store.accounting.format.countsMemory],
+    [true, 50, true],
+  );
   assert(!machine.usesVersion(firstVersions.isCompact) && !new KvMachine().usesVersion(firstVersions.isCompact));
 });

@@ -77,7 +77,6 @@ slow.test("encoded puts: results, history and snapshots equal those of strings, 
     const [withBytes, withStrings] = machines;
     const assertAlike = (read: (machine: KvMachine) => unknown) => assertEquals(read(withBytes), read(withStrings));
     for (const machine of machines) {
-      machine.usesVersion(10);
       machine.bootstrapped(0);
       machine.apply({ kind: "put", key: "text", value: "no number" }, { sequence: 1, clusterTimeMs: 1 });
     }

@@ -5,12 +5,15 @@ import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { BareOperation } from "../../../kv/operations/mod.ts";
 import { setMutationOf } from "../../../kv/state/open_kv/snapshot_entries.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
+import { firstVersions } from "../../../kv/legacy/versions.ts";
 import { slow } from "../../support/slow.ts";
 
 const storeFull = { kind: "failed", reason: "storeFull" } as const;
 
-function storeOf(maxBytes: number) {
+function storeOf(maxBytes: number, version = currentVersion) {
   const machine = new KvMachine({ maxBytes });
+  machine.usesVersion(version);
   machine.bootstrapped(0);
   let sequence = 0;
   const run = (id: number, operation: BareOperation, clusterTimeMs = 1): Outcome => {
@@ -22,20 +25,22 @@ function storeOf(maxBytes: number) {
   return { machine, run };
 }
 
-Deno.test("idempotency keys: a full store refuses new ones, answers repeats, and can be emptied with them", () => {
-  const { machine, run } = storeOf(10_000);
-  const put = { kind: "put", key: "k", value: "v".repeat(2_000) } as const;
-  let id = 0;
-  while (typeof run(id, put) === "number") id++;
-  assert(id > 10 && machine.state.store.bytes <= 10_000, `${id} keys use ${machine.state.store.bytes} bytes`);
-  assertEquals(run(id, put), storeFull);
-  assertEquals((run(0, put) as { kind: string }).kind, "replayed");
-  assertEquals(run(-1, { kind: "delete", key: "k" }), 1);
-  assertEquals(run(id, put), storeFull);
-  assertEquals(typeof run(id, { ...put, value: "" }), "number", "storeFull must not be stored as the result");
-  while (typeof run(++id, { kind: "delete", key: "missing" }) === "number");
-  assert(machine.state.store.bytes <= 10_000 + idempotencyReserveBytes);
-});
+for (const version of [firstVersions.limitsRecords - 1, currentVersion]) {
+  Deno.test(`idempotency keys: a full store of version ${version} refuses new ones, answers repeats, and can be emptied with them`, () => {
+    const { machine, run } = storeOf(10_000, version);
+    const put = { kind: "put", key: "k", value: "v".repeat(2_000) } as const;
+    let id = 0;
+    while (typeof run(id, put) === "number") id++;
+    assert(id > 10 && machine.state.store.bytes <= 10_000, `${id} keys use ${machine.state.store.bytes} bytes`);
+    assertEquals(run(id, put), storeFull);
+    assertEquals((run(0, put) as { kind: string }).kind, "replayed");
+    assertEquals(run(-1, { kind: "delete", key: "k" }), 1);
+    assertEquals(run(id, { ...put, value: put.value.repeat(2) }), storeFull);
+    assertEquals(typeof run(id, { ...put, value: "" }), "number", "storeFull must not be stored as the result");
+    while (typeof run(++id, { kind: "delete", key: "missing" }) === "number");
+    assert(machine.state.store.bytes <= 10_000 + idempotencyReserveBytes);
+  });
+}
 
 slow.test("idempotency keys: new keys alone remove the expired ones, at any rate", () => {
   const { machine, run } = storeOf(1_000_000);

@@ -5,6 +5,7 @@ import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import { KvMachine, type KvMachineOptions } from "../../../kv/machine/machine.ts";
 import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 import { realClock } from "../../../raft/common/ports/clock.ts";
+import { firstVersion } from "../../../raft/core/version.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { restored, snapshotOf } from "../snapshots.ts";
 import { slow } from "../../support/slow.ts";
@@ -216,6 +217,7 @@ slow.test("leases: snapshots preserve leases and are identical on all replicas; 
 
 Deno.test("leases: a golden snapshot of format 4 can be restored", () => {
   const timed = new TimedMachine();
+  timed.machine.usesVersion(firstVersion);
   timed.write(0, { kind: "put", key: "free", value: "é" });
   const lease = timed.grant(5, 60_000);
   timed.write(10, putWith(lease, "tied"));

@@ -4,13 +4,15 @@ import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import { LockTable } from "../../../kv/state/locks.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
+import { firstVersions, rulesOf } from "../../../kv/legacy/versions.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { restore, restored, snapshotOf } from "../snapshots.ts";
 import { slow } from "../../support/slow.ts";
 
 const full = { kind: "failed", reason: "storeFull" } as const;
 const notHeld = { kind: "lockNotHeld" } as const;
-const cluster = { clusterVersion: () => 8, quotaBytes: () => 1024 * 1024 };
+const cluster = { rules: rulesOf, quotaBytes: () => 1024 * 1024 };
 
 Deno.test("LockTable: a lock has one holder at a time, and tokens are the sequence numbers of the commands", () => {
   const locks = new LockTable();
@@ -172,7 +174,7 @@ Deno.test("from cluster version 8, locks, waiters and leases fit into a share of
     [() => ({ kind: "grantLease", ttlMs: 100 }), 170],
   ];
   for (const [operationOf, fitting] of cases) {
-    const granted = [7, 8].map((version) => {
+    const granted = [firstVersions.limitsCoordination - 1, currentVersion].map((version) => {
       const machine = new KvMachine({ maxBytes: 1024 * 1024 });
       machine.usesVersion(version);
       let sequence = 0;

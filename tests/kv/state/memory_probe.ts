@@ -10,7 +10,6 @@ import type { KvAnswer } from "../../../kv/operations/answers.ts";
 import type { KvQuery } from "../../../kv/operations/queries.ts";
 import { leaseMemory } from "../../../kv/state/memory.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
-import { firstVersions } from "../../../kv/legacy/versions.ts";
 import { Sessions } from "../../../raft/rsm/service/server/sessions.ts";
 import { reachableBytes } from "../../lab/memory/reachable_bytes.ts";
 import { type DataKind, dataKinds, leaseCount } from "../../support/data_kinds.ts";
@@ -55,7 +54,6 @@ function fill(sessions: KvSessions, kind: DataKind): void {
 function probe(name: string, kind: DataKind): Probe {
   const machine = new KvMachine({ maxBytes: quotaBytes, maxHistoryBytes: 1, maxArchiveBytes: 1 });
   const sessions = new Sessions(machine);
-  sessions.usesVersion(firstVersions.isCompact);
   sessions.bootstrapped(1);
   let emptyBytes = reachableBytes();
   const share = (): number => (reachableBytes() - emptyBytes) / quotaBytes;

@@ -76,7 +76,6 @@ function heapBytes(): number {
 function probe(name: string, shape: Shape): ShapeProbe[] {
   const before = { real: reachableBytes(), heap: heapBytes() };
   const store = new Store();
-  store.makeCompact();
   probed.push(store);
   const measured = (name: string): ShapeProbe => ({
     name,

@@ -5,13 +5,18 @@ import { setThresholds } from "../../support/thresholds.ts";
 import { measure } from "../../../kv/state/encoded_value.ts";
 import { valueOf } from "../../../kv/state/entry.ts";
 import { entryCodec } from "../../../kv/state/entry_codec.ts";
-import { keyOverheadBytes, maxValueBytes } from "../../../kv/limits.ts";
+import { maxValueBytes } from "../../../kv/limits.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { type Outcome, Store, type WriteFailure } from "../../../kv/state/store.ts";
 import { continueHash, emptyHash } from "../../../kv/values.ts";
+import { keepVersions, versionToKeep } from "../../../kv/legacy/key_versions.ts";
+import { storeAt } from "../replica.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { cpuMsOf } from "../../support/cpu_time.ts";
 import { slow } from "../../support/slow.ts";
+
+/** What a key is charged besides its text and its value. */
+const keyCharge = 48;
 
 const bytesOf = (...values: number[]): Uint8Array => new Uint8Array(values);
 const failed = (reason: WriteFailure): Outcome => ({ kind: "failed", reason });
@@ -84,33 +89,32 @@ Deno.test("Store: delete removes key, version and bytes", () => {
   assertEquals(store.delete("k"), 1);
   assertEquals(store.delete("k"), 0);
   assertEquals([store.read("k"), store.size, store.bytes, store.hash()], [{ value: "", version: 0 }, 0, 0, empty]);
-  assertEquals(store.put("k", "a"), 1);
+  load(store, "k", "a", 1);
   assertEquals(store.hash(), once);
 });
 
-Deno.test("Store: with monotonic versions, a new key's version is above those of all deleted keys, or 1 if no key was deleted", () => {
+Deno.test("Store: a new key's version is above those of all deleted keys, or 1 if no key was deleted", () => {
   const store = new Store();
-  store.keepVersions(0);
   assertEquals([store.put("a", "1"), store.put("a", "2"), store.put("b", "1")], [1, 2, 1]);
   store.delete("a");
   assertEquals([store.putIfVersion("a", "new", 0), store.put("b", "2"), store.put("c", "1")], [3, 2, 3]);
-  store.keepVersions(9);
-  store.keepVersions(4);
+  keepVersions(store, 9);
+  keepVersions(store, 4);
   assertEquals([store.append("d", "1"), store.increment("e", 7), store.read("e").version], [10, 7, 10]);
 });
 
-Deno.test("Store: replicas agree after keepVersions, and the leader proposes the command again if a key was deleted in the meantime", () => {
-  const [leader, late] = [new Store(), new Store()];
+Deno.test("Store: before cluster version 13, replicas agree after keepVersions, and the leader proposes the command again if a key was deleted in the meantime", () => {
+  const [leader, late] = [storeAt(12), storeAt(12)];
   leader.put("a", "1");
   leader.put("a", "2");
-  const proposed = leader.versionToKeep ?? -1;
+  const proposed = versionToKeep(leader) ?? -1;
   leader.delete("a");
   // `late` stands for a replica that was restored from a snapshot taken after the delete, so it has never seen the key.
-  for (const store of [leader, late]) store.keepVersions(proposed);
+  for (const store of [leader, late]) keepVersions(store, proposed);
   assertEquals([proposed, leader.deletedVersion, late.deletedVersion], [0, 0, 0]);
-  assertEquals([leader.versionToKeep, late.versionToKeep], [2, null]);
-  for (const store of [leader, late]) store.keepVersions(2);
-  assertEquals([leader.versionToKeep, leader.put("a", "new"), late.put("a", "new")], [null, 3, 3]);
+  assertEquals([versionToKeep(leader), versionToKeep(late)], [2, null]);
+  for (const store of [leader, late]) keepVersions(store, 2);
+  assertEquals([versionToKeep(leader), leader.put("a", "new"), late.put("a", "new")], [null, 3, 3]);
 });
 
 Deno.test("Store: deletePrefix deletes the first keys with the prefix, and no others", () => {
@@ -157,17 +161,17 @@ Deno.test("Store: increment works on decimal integers, and fails on any other va
 });
 
 Deno.test("Store: a full store accepts only writes that add no bytes", () => {
-  const store = new Store({ maxBytes: 10 + 2 * keyOverheadBytes });
+  const store = new Store({ maxBytes: 10 + 2 * keyCharge });
   assertEquals(store.put("ab", "12345678"), 1);
-  assertEquals(store.bytes, 10 + keyOverheadBytes);
+  assertEquals(store.bytes, 10 + keyCharge);
   assertEquals(store.put("c", ""), failed("storeFull"), "a key takes memory even if it is empty");
   assertEquals(store.put("ab", "1234567"), 2);
   assertEquals(store.put("c", ""), 1);
-  assertEquals(store.bytes, 10 + 2 * keyOverheadBytes);
+  assertEquals(store.bytes, 10 + 2 * keyCharge);
   assertEquals(store.append("ab", "9"), failed("storeFull"));
   assertEquals(store.delete("c"), 1);
-  assertEquals(store.bytes, 9 + keyOverheadBytes);
-  assertEquals(store.put("c", ""), 1);
+  assertEquals(store.bytes, 9 + keyCharge);
+  assertEquals(store.put("c", ""), 2);
   load(store, "d", "1234567890", 1);
   assertEquals(store.put("d", "123"), 2, "a store that is over its quota may shrink");
 });
@@ -210,7 +214,7 @@ slow.test("Store: contents, sizes and hashes agree with a naive model under rand
     let bytes = 0;
     for (const [key, { value, version }] of [...model].reverse()) {
       load(rebuilt, key, value, version);
-      bytes += new TextEncoder().encode(key + value).length + keyOverheadBytes;
+      bytes += new TextEncoder().encode(key + value).length + keyCharge;
       assertEquals({ value: store.read(key).value, version: store.read(key).version }, { value, version });
     }
     assertEquals(store.bytes, bytes, `seed ${seed}`);
@@ -275,8 +279,8 @@ Deno.test("Store: scrub detects a value that was corrupted in memory, and accept
 
 Deno.test("Store: a shared quota applies to one command, and leaves the store's own settings", () => {
   const store = new Store({ maxBytes: 1_000 });
-  assertEquals(store.withSharedQuota(0, true, () => store.put("k", "")), failed("storeFull"));
-  assertEquals([store.quotaBytes, store.countsMemory], [1_000, false]);
+  assertEquals(store.withSharedQuota(0, () => store.put("k", "")), failed("storeFull"));
+  assertEquals(store.quotaBytes, 1_000);
 });
 
 slow.test("Store: a small store or shard packs no entry, and a larger one each new entry", () => {

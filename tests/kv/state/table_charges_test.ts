@@ -1,6 +1,8 @@
 /** Tests the compact charges of TTLs, leased keys, idempotency records and Deno KV's entries. */
 import { assert, assertEquals } from "@std/assert";
 import { attachmentCharge, idempotencyCharge, openKvCharge, ttlCharge } from "../../../kv/state/table_charges.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
+import { firstVersions } from "../../../kv/legacy/versions.ts";
 import { dataKinds } from "../../support/data_kinds.ts";
 import { Replica } from "../replica.ts";
 
@@ -21,7 +23,11 @@ Deno.test("table charges: they never change, because they are replicated", () =>
 for (const name of ["expiring keys", "leased keys", "idempotency keys", "Deno KV", "expiring Deno KV"] as const) {
   Deno.test(`table charges: the switch frees quota for ${name}, which then fill it exactly`, () => {
     const quotaBytes = 20_000;
-    const replica = new Replica({ kind: "grantLease", ttlMs: 60_000 }, { kind: "countMemory" });
+    const replica = Replica.at(
+      firstVersions.isCompact - 1,
+      { kind: "grantLease", ttlMs: 60_000 },
+      { kind: "countMemory" },
+    );
     const { store } = replica.machine.state;
     const leases = Array(1_000).fill(1);
     replica.run({ kind: "setQuota", bytes: quotaBytes });
@@ -31,9 +37,11 @@ for (const name of ["expiring keys", "leased keys", "idempotency keys", "Deno KV
       return count;
     };
     const legacyCount = fill();
-    store.makeCompact();
+    replica.switchTo(currentVersion);
     assert(legacyCount > 0 && fill() > 1.8 * legacyCount, `${legacyCount} before, ${count} after`);
     const bytesOfOne = store.bytes / count;
-    assert(store.bytes <= quotaBytes && store.bytes > quotaBytes - 2.5 * bytesOfOne, `${store.bytes} bytes`);
+    // Records leave a fifth of the space to other writes.
+    const usableBytes = name === "idempotency keys" ? 0.8 * quotaBytes : quotaBytes;
+    assert(store.bytes <= quotaBytes && store.bytes > usableBytes - 2.5 * bytesOfOne, `${store.bytes} bytes`);
   });
 }

@@ -20,7 +20,6 @@ function probe(name: string): { readonly name: string; readonly real: number; re
   probed.push(machine);
   const sessions = new Sessions(machine);
   sessions.bootstrapped(1);
-  machine.state.store.makeCompact();
   const codec = sessions.commandCodec;
   const run = (commands) =>
     sessions.apply(codec.decode(codec.encode({ kind: "plain", commands })), { clusterTimeMs: 1 }).results;

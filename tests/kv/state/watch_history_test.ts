@@ -61,7 +61,7 @@ Deno.test("WatchHistory: every kind of write records its changes; other commands
   assertEquals(found({ kind: "acquireLock", name: "a", leaseMs: 1000 }), []);
   found(put("b1", "x"));
   found(put("b2", "x"));
-  assertEquals(found({ kind: "rename", key: "b2", to: "b3" }), [["b3", 1, "x"], ["b2", 0, ""]]);
+  assertEquals(found({ kind: "rename", key: "b2", to: "b3" }), [["b3", 5, "x"], ["b2", 0, ""]]);
   assertEquals(found({ kind: "rename", key: "b3", to: "b3" }), []);
   found({ kind: "rename", key: "b3", to: "b2" });
   assertEquals(found({ kind: "deletePrefix", prefix: "b", limit: 10 }), [["b1", 0, ""], ["b2", 0, ""]]);
@@ -79,10 +79,10 @@ Deno.test("WatchHistory: a transaction changes a key at most once", () => {
   assertEquals(found([put("b", "1"), put("a", "1")]), [["b", 1], ["a", 1]]);
   assertEquals(found([put("a", "2"), put("c", "1"), put("a", "3")]), [["a", 3], ["c", 1]]);
   assertEquals(found([put("new", "1"), { kind: "delete", key: "new" }]), [], "nothing has changed");
-  assertEquals(found([{ kind: "delete", key: "a" }, put("a", "4")]), [["a", 1]]);
+  assertEquals(found([{ kind: "delete", key: "a" }, put("a", "4")]), [["a", 4]]);
   const bytes = { kind: "append", key: "old", value: new Uint8Array(1) } as const;
   assertEquals(found([put("a", "5"), { kind: "delete", key: "c" }, bytes]), [], "the whole transaction failed");
-  assertEquals(found([put("a", "5")]), [["a", 2]]);
+  assertEquals(found([put("a", "5")]), [["a", 5]]);
 });
 
 Deno.test("WatchHistory: a read selects by key or prefix, and stops at the size limit even in the middle of a log entry", () => {

@@ -8,6 +8,7 @@ import { anonymousHello, decodeHelloReply, encodeHelloReply } from "../../../raf
 import { wireLimits } from "../../../raft/wire/limits.ts";
 import { callerOf, encodeRelayedReply, leaderTarget, relayedHello, relayedTo } from "../../../raft/wire/relay_hello.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
 import { cut, reachingOnly, relayedBy, tunnelled } from "../../support/relays.ts";
 import { simulate, simulatedTests } from "../../support/simulate.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
@@ -211,7 +212,15 @@ Deno.test("relay: a client cannot choose its address in the audit log", () => {
 
 Deno.test("relay: a reply that is full of members still fits into its frame", () => {
   const addresses = Array.from({ length: 8 }, (_, at) => `${at}`.repeat(500));
-  const reply = { version: 10, clusterName: "b", nodeId: "n1", errorCode: "", message: "", clusterId: "c", addresses };
+  const reply = {
+    version: currentVersion,
+    clusterName: "b",
+    nodeId: "n1",
+    errorCode: "",
+    message: "",
+    clusterId: "c",
+    addresses,
+  };
   assertLess(encodeHelloReply(reply).length, wireLimits.maxHelloFrameBytes);
   const frame = encodeRelayedReply(reply, addresses[0]);
   assertLess(frame.length, wireLimits.maxHelloFrameBytes);

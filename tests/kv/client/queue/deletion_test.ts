@@ -2,6 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { collection } from "../../../../kv/collections/mod.ts";
 import { firstVersions } from "../../../../kv/legacy/versions.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { Replica } from "../../replica.ts";
 import { fail, never, numbers, test, testBoth } from "./world.ts";
 
@@ -38,9 +39,8 @@ test("it outlasts the records of a collection with its name", async (world) => {
 });
 
 function replicaWith(clusterVersion: number, entries: Record<string, string>): Replica {
-  const replica = new Replica(...Object.entries(entries).map(([key, value]) => ({ kind: "put", key, value } as const)));
-  replica.machine.usesVersion(clusterVersion);
-  return replica;
+  const puts = Object.entries(entries).map(([key, value]) => ({ kind: "put", key, value } as const));
+  return Replica.at(clusterVersion, ...puts);
 }
 
 const queueKeys = {
@@ -54,14 +54,14 @@ const queueKeys = {
 Deno.test("queue: any of its keys is kept, but not one that only lies in such a folder, nor in an old log", () => {
   const deleted = (replica: Replica) => replica.run({ kind: "deletePrefix", prefix: "q/", limit: 10 });
   for (const [key, value] of Object.entries(queueKeys)) {
-    assertEquals(deleted(replicaWith(firstVersions.keepsQueues, { [key]: value })), 0, key);
-    assertEquals(deleted(replicaWith(firstVersions.keepsQueues, { [key]: "a package" })), 1, key);
+    assertEquals(deleted(replicaWith(currentVersion, { [key]: value })), 0, key);
+    assertEquals(deleted(replicaWith(currentVersion, { [key]: "a package" })), 1, key);
     assertEquals(deleted(replicaWith(firstVersions.keepsQueues - 1, { [key]: value })), 1, key);
   }
 });
 
 Deno.test("queue: its keys take no place in a batch of deletePrefix", () => {
-  const replica = replicaWith(firstVersions.keepsQueues, { ...queueKeys, "q/7": "", "q/a": "", "q/b": "" });
+  const replica = replicaWith(currentVersion, { ...queueKeys, "q/7": "", "q/a": "", "q/b": "" });
   assertEquals(numbers(2).map(() => replica.run({ kind: "deletePrefix", prefix: "q/", limit: 2 })), [2, 1]);
   assertEquals(replica.keys, Object.keys(queueKeys));
 });

@@ -75,12 +75,11 @@ Deno.test("shards: before cluster version 8, a group refuses a shard with an ide
     { kind: "txn", comparisons: [], then: [put], else: [], hasFallback: false },
   ];
   for (const operation of operations) {
-    const [one, two] = [new Group(1), new Group(2)];
+    const [one, two] = [new Group(1, 8), new Group(2, 7)];
     configureAll([one, two], firstConfiguration(1), configuration(1, 1));
     const batch = { session: one.openSession(0), firstSerial: 1, lowestSerial: 1, commands: [operation, put] };
     one.run({ kind: "shard", shard: 0, command: { kind: "batch", ...batch } });
     configureAll([one, two], configuration(2, 2));
-    two.machine.usesVersion(7);
     const results = one.chunks(2, 0, 2, 10_000).map((chunk) => two.run({ kind: "install", chunk }));
     assertEquals(results, [{ kind: "refused", reason: "damaged" }]);
     two.machine.usesVersion(8);

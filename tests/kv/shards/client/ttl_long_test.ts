@@ -50,12 +50,11 @@ Deno.test("shards: a TTL keeps running while its group is down, and an expired k
 });
 
 Deno.test("shards: before cluster version 7, a group refuses a shard with a TTL, as older members do", () => {
-  const [one, two] = [new Group(1), new Group(2)];
+  const [one, two] = [new Group(1, 7), new Group(2, 6)];
   configureAll([one, two], firstConfiguration(1), configuration(1, 1));
   const commands = [{ kind: "putWithTtl", key: "k", value: "v", ttlMs: 60_000 }] as const;
   one.run({ kind: "shard", shard: 0, command: { kind: "plain", commands } });
   configureAll([one, two], configuration(2, 2));
-  two.machine.usesVersion(6);
   const results = one.chunks(2, 0, 2, 10_000).map((chunk) => two.run({ kind: "install", chunk }));
   assertEquals(results, [{ kind: "refused", reason: "damaged" }]);
   two.machine.usesVersion(7);

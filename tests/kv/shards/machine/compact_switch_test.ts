@@ -4,16 +4,14 @@ import { firstVersions } from "../../../../kv/legacy/versions.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import { configuration, configureAll, Group, transfer } from "../some_groups.ts";
 
+const legacy = firstVersions.isCompact - 1;
 const legacyCharge = 1 + 2 * 1_000 + 144;
 const compactCharge = 1 + 1_002 + 48;
 
 /** Group 1 is at version 11, and has one key in each of three shards. It has frozen shard 2 for group 2. */
 function groupsBeforeSwitch(): readonly [Group, Group] {
-  const groups = [new Group(1), new Group(2)] as const;
-  for (const group of groups) {
-    group.machine.usesVersion(firstVersions.isCompact - 1, 0);
-    group.run({ kind: "countMemory" });
-  }
+  const groups = [new Group(1, legacy), new Group(2, legacy)] as const;
+  for (const group of groups) group.run({ kind: "countMemory" });
   configureAll(groups, firstConfiguration(3), configuration(1, 1, 1, 1));
   const commands = [{ kind: "put", key: "k", value: `€${"x".repeat(999)}` }] as const;
   for (const shard of [0, 1, 2]) groups[0].run({ kind: "shard", shard, command: { kind: "plain", commands } });
@@ -46,7 +44,8 @@ Deno.test("group switch: an arriving shard becomes compact, also if it is passed
 });
 
 Deno.test("group switch: a group that still counts encoded bytes then counts memory", () => {
-  const { machine } = new Group(1);
+  const { machine } = new Group(1, legacy);
+  assertEquals(machine.state.countsMemory, false);
   machine.usesVersion(firstVersions.isCompact, 0);
-  assertEquals(machine.quotaState.countsMemory, true);
+  assertEquals(machine.state.countsMemory, true);
 });

@@ -4,7 +4,6 @@ import { type GroupCommand, groupCommandCodec } from "../../../../kv/shards/comm
 import type { ShardConfiguration } from "../../../../kv/shards/config.ts";
 import { configurationToCbor } from "../../../../kv/shards/config_codec.ts";
 import { unfinishedMovesOf } from "../../../../kv/shards/controller/configurations.ts";
-import { firstVersions } from "../../../../kv/legacy/versions.ts";
 import { type CborValue, decodeCbor } from "../../../../raft/common/encoding/cbor.ts";
 import { FrameReader } from "../../../../raft/common/encoding/snapshot_frames.ts";
 import { configuration, Group, known, threeGroups, transfer } from "../some_groups.ts";
@@ -88,7 +87,6 @@ Deno.test("a recovered group does not serve an arriving shard that it may have p
 
 Deno.test("a group that registers a new cluster keeps its deferred moves, and awaits their copies as replacements", () => {
   const { two } = threeGroups();
-  two.machine.usesVersion(firstVersions.repairsMoves);
   reassign([two], configuration(2, 1, 2), configuration(3, 1, 3), configuration(4, 1, 2));
   const registered = { ...known, 2: { clusterId: "recovered", servers: ["b:1"], givenUpAt: 0 } };
   reassign([two], { ...configuration(5, 1, 2), known: registered });

@@ -3,9 +3,12 @@ import { assertEquals } from "@std/assert";
 import type { Operation } from "../../../../kv/operations/mod.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import { sumOfStatistics } from "../../../../kv/shards/machine/statistics.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
+import { firstVersions } from "../../../../kv/legacy/versions.ts";
 import { configuration, configureAll, Group, transfer } from "../some_groups.ts";
 import { slow } from "../../../support/slow.ts";
 
+const legacy = firstVersions.isCompact - 1;
 const wide = `€${"x".repeat(3_999)}`;
 
 function put(group: Group, shard: number, key: string, value: string): unknown {
@@ -18,26 +21,27 @@ function put(group: Group, shard: number, key: string, value: string): unknown {
   return typeof outcome === "object" && outcome !== null && "reason" in outcome ? outcome.reason : outcome;
 }
 
-function twoGroups(): readonly [Group, Group] {
-  const groups = [new Group(1), new Group(2)] as const;
+function twoGroups(version = currentVersion): readonly [Group, Group] {
+  const groups = [new Group(1, version), new Group(2, version)] as const;
   configureAll(groups, firstConfiguration(2), configuration(1, 1, 2));
   return groups;
 }
 
-Deno.test("group quota: counts memory once the group has applied countMemory, also after a restore", async () => {
-  const [one] = twoGroups();
+Deno.test("group quota: before cluster version 12, counts memory once the group has applied countMemory, also after a restore", async () => {
+  const [one] = twoGroups(legacy);
   assertEquals([put(one, 0, "a", wide), put(one, 0, "b", wide)], [1, 1]);
   one.run({ kind: "countMemory" });
   const restored = new Group(1);
   await restored.machine.restore(ReadableStream.from(one.bytes()));
+  restored.machine.usesVersion(legacy);
   for (const group of [one, restored]) {
     assertEquals(sumOfStatistics(group.machine.state).storeBytes, 16_290);
     assertEquals([put(group, 0, "c", ""), put(group, 0, "a", ""), put(group, 0, "c", "")], ["storeFull", 2, 1]);
   }
 });
 
-Deno.test("group quota: the countMemory setting stays with the group when a shard moves", () => {
-  const [one, two] = twoGroups();
+Deno.test("group quota: before cluster version 12, the countMemory setting stays with the group when a shard moves", () => {
+  const [one, two] = twoGroups(legacy);
   one.run({ kind: "countMemory" });
   assertEquals([put(one, 0, "a", wide), put(one, 0, "b", wide)], [1, "storeFull"]);
   configureAll([one, two], configuration(2, 2, 2));
@@ -47,8 +51,8 @@ Deno.test("group quota: the countMemory setting stays with the group when a shar
 
 slow.test("group quota: a shard counts towards the quota while it is still being fetched", () => {
   const [one, two] = twoGroups();
-  for (const group of [one, two]) group.run({ kind: "countMemory" });
-  assertEquals([put(one, 0, "a", wide), put(two, 1, "a", wide)], [1, 1]);
+  const value = "x".repeat(8_000);
+  assertEquals([put(one, 0, "a", value), put(two, 1, "a", value)], [1, 1]);
   configureAll([one, two], configuration(2, 2, 2));
   assertEquals(two.machine.isOverfull, false);
   for (const chunk of one.chunks(2, 0, 2, 8).slice(0, -1)) two.run({ kind: "install", chunk });
@@ -75,7 +79,6 @@ Deno.test("group quota: a shard may use the locks and leases that the other shar
     configureAll([one], firstConfiguration(4), configuration(1, 1, 1, 1, 1));
     one.run({ kind: "open", term: 1, quotaBytes: 4 * 1024 * 1024 });
     const accepted = (group: Group, shard: number, commands: readonly Operation[]): number => {
-      group.machine.usesVersion(8);
       const result = group.run({ kind: "shard", shard, command: { kind: "plain", commands } });
       return result.kind === "results" ? result.results.filter((outcome) => typeof outcome === "number").length : 0;
     };
@@ -95,7 +98,6 @@ Deno.test("group quota: a shard above its share sweeps only the expired locks th
   const one = new Group(1);
   configureAll([one], firstConfiguration(4), configuration(1, 1, 1, 1, 1));
   one.run({ kind: "open", term: 1, quotaBytes: 4 * 1024 * 1024 });
-  one.machine.usesVersion(8);
   const acquire = (shard: number, count: number, leaseMs: number): void => {
     const names = Array.from({ length: count }, (_, at) => `${at}`.padStart(192));
     const commands = names.map((name) => ({ kind: "acquireLock", name, leaseMs } as const));
@@ -112,7 +114,6 @@ Deno.test("group quota: expired locks never cause a refusal, however many of the
   const one = new Group(1);
   configureAll([one], firstConfiguration(4), configuration(1, 1, 1, 1, 1));
   one.run({ kind: "open", term: 1, quotaBytes: 4 * 1024 * 1024 });
-  one.machine.usesVersion(8);
   const acquire = (shard: number, count: number, leaseMs: number, nameLength = 192): void => {
     const names = Array.from({ length: count }, (_, at) => `${at}`.padStart(nameLength));
     const commands = names.map((name) => ({ kind: "acquireLock", name, leaseMs } as const));

@@ -6,6 +6,7 @@ import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import type { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
 import { groupSlices } from "../../../../kv/shards/machine/snapshot.ts";
 import { firstVersions } from "../../../../kv/legacy/versions.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { configuration, configureAll, Group, transfer } from "../some_groups.ts";
 
 const hourMs = 3_600_000;
@@ -17,10 +18,9 @@ class TimedGroup extends Group {
   timeMs: number;
 
   constructor(id: number, version: number, skewMs: number) {
-    super(id);
+    super(id, version);
     this.timeMs = startMs + skewMs;
-    this.switchTo(version);
-    this.run({ kind: "versions", above: 0 });
+    if (!this.machine.state.keepsVersions) this.run({ kind: "versions", above: 0 });
   }
 
   override get clusterTimeMs(): number {
@@ -75,9 +75,9 @@ function assertEndsIn(group: TimedGroup, ms: number): void {
 }
 
 for (const skewMs of [8 * hourMs, -8 * hourMs]) {
-  for (const version of [before, firstVersions.hasShardTime]) {
+  for (const version of [before, firstVersions.hasShardTime, currentVersion]) {
     Deno.test(`shard time: a move from version ${version} to a clock ${skewMs} ms off keeps the remaining times`, () => {
-      const [one, two] = twoGroups([version, firstVersions.hasShardTime], skewMs);
+      const [one, two] = twoGroups([version, currentVersion], skewMs);
       const session = one.openSession(0);
       const result = one.append(0, session, 1, "once");
       move(one, two, 2);
@@ -87,17 +87,17 @@ for (const skewMs of [8 * hourMs, -8 * hourMs]) {
   }
 
   Deno.test(`shard time: what has expired stays expired at a clock ${skewMs} ms off`, () => {
-    const [one, two] = twoGroups([firstVersions.hasShardTime, firstVersions.hasShardTime], skewMs);
+    const [one, two] = twoGroups([currentVersion, currentVersion], skewMs);
     one.timeMs += 6_000;
     move(one, two, 2);
     assertEquals(two.aliveAfter(0), []);
   });
 
   Deno.test(`shard time: an offset of ${-skewMs} ms survives a snapshot, a clock jump and the move back`, async () => {
-    const [one, two] = twoGroups([firstVersions.hasShardTime, firstVersions.hasShardTime], skewMs);
+    const [one, two] = twoGroups([currentVersion, currentVersion], skewMs);
     move(one, two, 2);
     await two.machine.restore(ReadableStream.from([...copiesOf(two.machine)]));
-    two.switchTo(firstVersions.hasShardTime);
+    two.switchTo(currentVersion);
     // Only the TTL counts the jump.
     two.machine.timeStepped(two.timeMs + 1_000, two.timeMs += 3_000);
     move(two, one, 3);
@@ -113,7 +113,7 @@ Deno.test("shard time: a shard that stands still at version 10 goes on at the sw
   const [one, two] = twoGroups([before, before], -hourMs);
   move(one, two, 2);
   assertEquals(two.aliveAfter(60_000), all);
-  two.switchTo(firstVersions.hasShardTime);
+  two.switchTo(currentVersion);
   assertEndsIn(two, 6_000);
 });
 
@@ -121,22 +121,22 @@ Deno.test("shard time: a switch changes no frozen copy, and the receiver may swi
   const [one, two] = twoGroups([before, before], hourMs);
   configureAll([one, two], configuration(2, 2));
   const chunks = one.chunks(2, 0, 2, 16);
-  one.switchTo(firstVersions.hasShardTime);
+  one.switchTo(currentVersion);
   assertEquals(one.chunks(2, 0, 2, 16), chunks);
   for (const chunk of chunks) {
-    if (chunk.isLast) two.switchTo(firstVersions.hasShardTime);
+    if (chunk.isLast) two.switchTo(currentVersion);
     assertEquals(two.run({ kind: "install", chunk }).kind, "accepted");
   }
   assertEndsIn(two, 6_000);
 });
 
 Deno.test("shard time: a copy that was frozen at version 11 goes only to a group at that version", async () => {
-  const [one, two] = twoGroups([firstVersions.hasShardTime, before], hourMs);
+  const [one, two] = twoGroups([currentVersion, before], hourMs);
   configureAll([one, two], configuration(2, 2));
   await one.machine.restore(ReadableStream.from([...copiesOf(one.machine)]));
   const install: GroupCommand = { kind: "install", chunk: one.chunks(2, 0, 2, 1_000)[0]! };
   assertEquals(two.run(install), { kind: "refused", reason: "damaged" });
-  two.switchTo(firstVersions.hasShardTime);
+  two.switchTo(currentVersion);
   assertEquals(two.run(install).kind, "accepted");
   assertEndsIn(two, 6_000);
 });
@@ -144,7 +144,7 @@ Deno.test("shard time: a copy that was frozen at version 11 goes only to a group
 Deno.test("shard time: a recovery at version 11 marks a copy that was frozen before, and has no next owner", () => {
   const [one] = twoGroups([before, before], 0);
   configureAll([one], { ...configuration(2, 0), groups: {}, abandoned: [1] });
-  one.switchTo(firstVersions.hasShardTime);
+  one.switchTo(currentVersion);
   const { placement } = one.machine.state.frozen.get("0/2")!.hosted.store;
   assertEquals(placement.isMarked, false);
   one.machine.recovered(one.timeMs);

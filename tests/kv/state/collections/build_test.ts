@@ -7,6 +7,8 @@ import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import { groupSlices } from "../../../../kv/shards/machine/snapshot.ts";
 import { parseProgress } from "../../../../kv/state/collections/catalog.ts";
 import { refused } from "../../../../kv/state/collections/refusals.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
+import { firstVersions } from "../../../../kv/legacy/versions.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 import { configuration, configureAll, Group } from "../../shards/some_groups.ts";
 import { by, declaration, Driver, listOf, oldCatalog, put, remove, uniqueBy } from "./driver.ts";
@@ -155,8 +157,7 @@ Deno.test("builds: after a lenient restore of wrong values, indexes are verified
 
 Deno.test("builds: a shard has a collection only if all its keys are there, and a group takes one step at a time", () => {
   for (const hashTags of [false, true]) {
-    const group = new Group(1);
-    group.machine.usesVersion(10, 0);
+    const group = new Group(1, firstVersions.hasCollections - 1);
     const tagged = hashTags && { hashTags };
     configureAll([group], firstConfiguration(2, "", hashTags), { ...configuration(1, 1, 1), ...tagged });
     const execute = (shard: number, operation: Operation): unknown => {
@@ -167,7 +168,7 @@ Deno.test("builds: a shard has a collection only if all its keys are there, and 
     for (const shard of [0, 1]) execute(shard, put("{a}u@meta/catalog", oldCatalog(email)));
     const notified: number[] = [];
     group.machine.onLeases = (expiryMs) => notified.push(expiryMs);
-    group.machine.usesVersion(11, 0);
+    group.machine.usesVersion(currentVersion, 0);
     assertEquals(notified.map(Number.isFinite), [hashTags]);
     const budget = new ExpiryBudget();
     const proposed = [...group.machine.state.serving.values()].flatMap(({ store }) =>
@@ -181,7 +182,6 @@ Deno.test("builds: a shard has a collection only if all its keys are there, and 
 
 Deno.test("builds: a member of a group that installs a snapshot knows which builds are due", async () => {
   const group = new Group(1);
-  group.machine.usesVersion(11, 0);
   configureAll([group], firstConfiguration(1, "", true), { ...configuration(1, 1), hashTags: true });
   const commands = [put("{a}u@meta/catalog", oldCatalog(email))];
   group.run({ kind: "shard", shard: 0, command: { kind: "plain", commands } });

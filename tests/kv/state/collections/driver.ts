@@ -15,6 +15,7 @@ import { type Catalog, parseCatalog } from "../../../../kv/state/collections/cat
 import { type Definition, specOf } from "../../../../kv/state/collections/index_keys.ts";
 import type { Outcome } from "../../../../kv/state/store.ts";
 import { endOfPrefix } from "../../../../kv/values.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 
 export const by = (...fields: string[]): Definition => ({ fields, unique: false });
 export const uniqueBy = (...fields: string[]): Definition => ({ fields, unique: true });
@@ -53,13 +54,13 @@ export class Driver {
   sequence = 0;
   nowMs = 1;
 
-  constructor(version = 11, options: KvMachineOptions = {}) {
+  constructor(version = currentVersion, options: KvMachineOptions = {}) {
     this.#options = options;
     this.#version = version;
     this.machine = new KvMachine(options);
     this.machine.usesVersion(version);
     this.machine.bootstrapped(0);
-    this.apply({ kind: "keepVersions", above: 0 });
+    if (!this.store.keepsVersions) this.apply({ kind: "keepVersions", above: 0 });
   }
 
   get store(): KvMachine["state"]["store"] {
@@ -139,7 +140,7 @@ export class Driver {
 
   /** Returns a replica that has restarted from a snapshot. As in a node, it learns the version after the restore. */
   restarted(): Driver {
-    const copy = new Driver(0, this.#options);
+    const copy = new Driver(currentVersion, this.#options);
     const restoring = copy.machine.restoring();
     for (const slice of this.machine.snapshot()) restoring.push(slice);
     restoring.end(this.sequence);

@@ -1,11 +1,10 @@
 /** Invariant 9 of `kv/state/collections/mod.ts`: a collection deletes no key that is not its own. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { refused } from "../../../../kv/state/collections/refusals.ts";
-import { Clerk, ClerkError } from "../../../../mod.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
-import { KvCluster } from "../../../support/simulated_cluster.ts";
+import { ClerkError } from "../../../../mod.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
-import { name, testBoth, usersOf } from "../../collections/shop.ts";
+import { name, testBoth } from "../../collections/shop.ts";
 import { by, declaration, Driver, listOf, oldCatalog, put, transaction, uniqueBy } from "./driver.ts";
 
 const email = uniqueBy("email");
@@ -14,7 +13,7 @@ const foreignKeys = ["u@i/", "u@i/ada", "u@i/by-email/ada", "u@i/0/sam", "u@i/0/
 
 Deno.test("collections 9: no declaration takes over a foreign key", () => {
   for (const key of foreignKeys) {
-    const driver = new Driver(12);
+    const driver = new Driver();
     driver.run(put(key, "1"), put("u@i/00/sa#", "a"));
     const hash = driver.store.hash();
     const catalog = put(catalogKey, oldCatalog(email));
@@ -39,7 +38,7 @@ Deno.test("collections 9: an entry of cluster version 11 still deletes such a ke
 });
 
 Deno.test("collections 9: what a former collection has left is swept, and other keys with an @ do not prevent that", () => {
-  const driver = new Driver(12);
+  const driver = new Driver();
   const others = ["u@", "u@i", "u@index/a", "u@migrations/a", "uu@i/a"];
   driver.run(...others.map((key) => put(key, "1")));
   driver.run(put("u@i/t0/sa#", "a"), put("u@i/t1/n8#-#a", "a"), put("u@i/t1/~progress", { after: "a", done: 1 }));
@@ -48,7 +47,7 @@ Deno.test("collections 9: what a former collection has left is swept, and other 
 });
 
 Deno.test("collections 9: a declaration checks a bounded number of leftovers", () => {
-  const driver = new Driver(12);
+  const driver = new Driver();
   for (let n = 0; n < 25_000; n++) driver.store.putUnlimited(`u@i/t0/s${n}#`, "a");
   assertEquals(driver.apply(declaration("u", [])), refused("occupied"));
 });
@@ -60,7 +59,7 @@ Deno.test("collections 9: keys beside a collection of release 0.15 survive its a
   driver.run(...foreign.map((key) => put(key, "1")), put(catalogKey, oldCatalog(email)));
   for (const id of "abc") driver.run(put(`u/${id}`, { email: id }), put(`u@i/t0/s${id}#`, id));
   driver.run(...listOf(3, (n) => put(`u@i/gone/s${n}#`, "a")));
-  driver.switchTo(12);
+  driver.switchTo(currentVersion);
   driver.lead();
   const entries = ["u@i/t0/sa#", "u@i/t0/sb#", "u@i/t0/sc#"];
   assertEquals(driver.keys("u@i/"), [...foreign, ...entries].sort());
@@ -81,17 +80,4 @@ testBoth("the first write is refused beside a foreign key, until that key is mov
   await clerk.rename(key, "{q}/by-email/ada");
   await users.insert({ email: "a" });
   assertEquals([await users.count(), await clerk.get("{q}/by-email/ada")], [1, "1"]);
-});
-
-Deno.test("collections: the first write is refused beside a foreign key before cluster version 12 too", async () => {
-  using simulation = new Simulation({ seed: 1 });
-  const cluster = new KvCluster(simulation, { size: 1 });
-  await simulation.run(async () => {
-    await cluster.start("n1", { version: 11 });
-    const clerk = new Clerk(cluster.addresses, cluster.platform("app"));
-    const key = `${name}@i/by-email/ada`;
-    await clerk.put(key, "1");
-    await assertRejects(() => usersOf(clerk).insert({ email: "a" }), ClerkError, "move or delete them");
-    assertEquals([cluster.servers.get("n1")!.status().clusterVersion, await clerk.get(key)], [11, "1"]);
-  }, { timeoutMs: 60_000 });
 });

@@ -3,6 +3,7 @@ import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { describeFailure } from "../../../../kv/state/collections/catalog.ts";
 import { refused } from "../../../../kv/state/collections/refusals.ts";
 import { transact } from "../../../../kv/collections/mod.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { ClerkError } from "../../../../mod.ts";
 import { errorOf, name, outcomeOf as codeOf, test, testBoth, usersOf } from "../../collections/shop.ts";
 import { Driver, put, transaction, uniqueBy } from "./driver.ts";
@@ -10,7 +11,7 @@ import { Driver, put, transaction, uniqueBy } from "./driver.ts";
 /** They round to the same float. */
 const [one, other] = ["1524753829371840599", "1524753829371840600"];
 
-function outcomeOf(field: string, first: string, second: string, version = 12): unknown {
+function outcomeOf(field: string, first: string, second: string, version = currentVersion): unknown {
   const driver = new Driver(version);
   driver.declare("u", uniqueBy(field));
   const together = driver.apply(transaction([put("u/a", first), put("u/b", second)]));
@@ -40,7 +41,7 @@ Deno.test("long integers: only equal ones are duplicates", () => {
 
 Deno.test("long integers: a record of a mebibyte, deeply nested or full of escapes, is compared like any other", () => {
   for (const rest of [`${"[".repeat(100_000)}${"]".repeat(100_000)}`, JSON.stringify('"'.repeat(500_000))]) {
-    const driver = new Driver(12);
+    const driver = new Driver();
     driver.declare("u", uniqueBy("n"));
     driver.run(put("u/a", `{"rest":${rest},"n":${one}}`));
     assertEquals(driver.apply(put("u/b", `{"n":${other}}`)), refused("longInteger", 0, "n"));
@@ -48,7 +49,7 @@ Deno.test("long integers: a record of a mebibyte, deeply nested or full of escap
 });
 
 Deno.test("long integers: a build says that it cannot tell them apart", () => {
-  const driver = new Driver(12);
+  const driver = new Driver();
   driver.run(put("u/a", `{"n":${one}}`), put("u/b", `{"n":${other}}`));
   driver.declare("u", uniqueBy("n"));
   const [failure] = driver.catalog("u")!.failures;

@@ -14,6 +14,7 @@ import { firstVersions } from "../../../../kv/legacy/versions.ts";
 import { parseRefusal } from "../../../../kv/state/collections/refusals.ts";
 import type { Outcome } from "../../../../kv/state/store.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { shrinkThresholds } from "../../../support/thresholds.ts";
 import { by, declaration, Driver, listOf, oldCatalog, put, remove, transaction, uniqueBy } from "./driver.ts";
 
@@ -208,7 +209,7 @@ export function runModel(seed: number, commands: number, seen = new Map<string, 
   const note = (name: string, count = 1): unknown => seen.set(name, (seen.get(name) ?? 0) + count);
   const driver = new Driver(10, { maxBytes: seed % 3 === 0 ? 9_000 : 1e9 });
   const next = generatorOf(random, driver);
-  const version = seed % 4 < 2 ? 11 : 12;
+  const version = seed % 4 < 2 ? 11 : currentVersion;
   const switchAt = random.integer(60);
   let twin = driver.restarted();
   for (let at = 0; at < commands; at++) {

@@ -3,6 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { Operation } from "../../../../kv/operations/mod.ts";
 import { parseProgress } from "../../../../kv/state/collections/catalog.ts";
 import { refused } from "../../../../kv/state/collections/refusals.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { seededRandom } from "../../../support/seeded_random.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 import { by, declaration, Driver, listOf, put, remove, transaction, uniqueBy } from "./driver.ts";
@@ -48,7 +49,7 @@ Deno.test("sorted runs: batches give the state, the hash and the watch events of
   for (let seed = 0; seed < 8; seed++) {
     const records = recordsOf(seed);
     const [single, bulk] = [1, 30 + 25 * seed].map((size) => {
-      const driver = new Driver(seed < 4 ? 11 : 12);
+      const driver = new Driver(seed < 4 ? 11 : currentVersion);
       driver.declare("u", email, team, tags);
       const { sequence } = driver;
       for (let at = 0; at < records.length; at += size) driver.run(transaction(records.slice(at, at + size)));
@@ -67,7 +68,7 @@ Deno.test("sorted runs: a build gives the entries of single writes, each once, i
   for (let seed = 0; seed < 8; seed++) {
     using _ = setThresholds({ ...packed, "kvWork.step": 100 * 2 ** seed });
     const records = recordsOf(seed);
-    const [single, built] = listOf(2, () => new Driver(seed % 4 < 2 ? 11 : 12));
+    const [single, built] = listOf(2, () => new Driver(seed % 4 < 2 ? 11 : currentVersion));
     single.declare("u", email, team, tags);
     single.run(...records);
     built.run(...records.slice(0, 150), declaration("u", [email, team, tags]));
@@ -107,14 +108,14 @@ Deno.test("joint builds: from cluster version 12, one walk fills all indexes tha
     driver.run(...listOf(10, (n) => put(`u/${n}`, { email: n, tags: [n] })), declaration("u", [email, team, tags]));
     let steps = 1;
     for (; driver.store.collections.isDue("u"); steps++) {
-      if (steps === switchAfter) driver.switchTo(12);
+      if (steps === switchAfter) driver.switchTo(currentVersion);
       driver = driver.restarted();
       driver.run(step);
     }
     assertEquals([email, team, tags].map((index) => driver.count("u", index)), [10, 10, 10]);
     return steps;
   };
-  assertEquals([stepsAt(11), stepsAt(11, 5), stepsAt(12)], [33, 22, 11]);
+  assertEquals([stepsAt(11), stepsAt(11, 5), stepsAt(currentVersion)], [33, 22, 11]);
 });
 
 Deno.test("joint builds: only the index that fails is withdrawn, and it leaves nothing behind", () => {
@@ -126,7 +127,7 @@ Deno.test("joint builds: only the index that fails is withdrawn, and it leaves n
     [{ tags: listOf(100, (n) => n) }, tags, { code: "storeFull", id: "9" }],
   ] as const;
   for (const [record, failed, failure] of causes) {
-    const driver = new Driver(12);
+    const driver = new Driver();
     driver.run(...listOf(3, (n) => put(`u/${n}`, { email: n, tags: [n] })), put("u/9", record));
     driver.store.setQuota(driver.store.bytes + 3_000);
     driver.run(declaration("u", [team, email, tags]));
@@ -147,9 +148,8 @@ Deno.test("sorted runs: a write fits exactly if the quota covers what it adds, w
     for (
       const writes of [[put("u/1", { email: "ab", tags: [] })], [put(`u/${wide}`, { email: wide, tags: [wide, 1] })]]
     ) {
-      const [free, exact, short] = listOf(3, () => new Driver(isCompact ? 12 : 11));
+      const [free, exact, short] = listOf(3, () => new Driver(isCompact ? currentVersion : 11));
       for (const driver of [free, exact, short]) {
-        if (isCompact) driver.store.makeCompact();
         driver.declare("u", email, tags);
         driver.run(...before);
       }

@@ -5,6 +5,7 @@ import type { RecordsQuery } from "../../../../kv/operations/records.ts";
 import { specOf } from "../../../../kv/state/collections/index_keys.ts";
 import { parseRefusal } from "../../../../kv/state/collections/refusals.ts";
 import type { Outcome } from "../../../../kv/state/store.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { slow } from "../../../support/slow.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 import { by, declaration, Driver, listOf, put, remove, transaction, uniqueBy } from "./driver.ts";
@@ -130,7 +131,7 @@ Deno.test("work: batches are split by their records, also behind a declaration t
 
 Deno.test("work: a read of records waits for the log if one of them has expired since", () => {
   const clock = { wallMs: () => 20, monotonicMs: () => 0, after: () => ({ cancel() {} }) };
-  const driver = new Driver(11, { clock });
+  const driver = new Driver(currentVersion, { clock });
   driver.declare("u", by("a"));
   driver.run(put("u/1", {}), { ...put("u/2", {}), kind: "putWithTtl", ttlMs: 5 });
   const { machine } = driver;

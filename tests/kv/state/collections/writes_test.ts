@@ -83,7 +83,7 @@ Deno.test("collections 2: a command may swap or move unique values, but not repe
 
 Deno.test("collections 2: the quota applies to records and entries together, and to the net effect", () => {
   const driver = users();
-  driver.run({ kind: "setQuota", bytes: driver.store.bytes + 200 });
+  driver.run({ kind: "setQuota", bytes: driver.store.bytes + driver.store.bytesOf("u/3", '{"email":"c"}') + 1 });
   assertEquals(driver.apply(put("u/3", { email: "c" })), { kind: "failed", reason: "storeFull" });
   driver.store.setQuota(1);
   driver.run(put("u/1", { email: "a", note: "longer, but with fewer entries" }));

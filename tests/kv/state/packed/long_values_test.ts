@@ -111,7 +111,7 @@ Deno.test("long values: moves change no value, beside appends, renames and undon
   using _ = setThresholds({ "kvEntry.packedBytes": 8, "kvLongValues.chunkBytes": 500, "kvLongValues.minHoleBytes": 0 });
   for (const seed of seeds(5)) {
     const random = new SeededRandom(seed);
-    const driver = new Driver(12);
+    const driver = new Driver();
     const model = new Map<string, string>();
     for (let round = 0; round < 500; round++) {
       const [key, to] = [`k${random.integer(20)}`, `r${random.integer(3)}`];

@@ -6,6 +6,7 @@ import { type Condition, type Plan, PreparedPlan } from "../../../../kv/state/qu
 import { Slab } from "../../../../kv/state/packed/slab.ts";
 import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { seeds } from "../../../support/seeds.ts";
 import { setThresholds, shrinkThresholds } from "../../../support/thresholds.ts";
@@ -122,7 +123,7 @@ Deno.test("scan: random plans give what filtering and sorting gives at their ind
     using _thresholds = shrinkThresholds(random, seed % 3 === 0 ? 0 : 0.8);
     using _slices = setThresholds(seed % 3 === 1 ? { "kvScan.sliceWork": 8 } : {});
     const clock = new TurnClock();
-    const driver = new Driver(12, { clock });
+    const driver = new Driver(currentVersion, { clock });
     driver.declare("c", ...indexes);
     driver.run(put("c/5/nested/1", {}), put("c/5/nested/2", {}), put("b", "before"), put("d", "after"));
     for (let at = 0; at < 50; at++) write(driver, random);
@@ -160,7 +161,7 @@ Deno.test("scan: random plans give what filtering and sorting gives at their ind
 });
 
 Deno.test("scan: in a unique index, the id of `after` decides a tie, with or without a null", () => {
-  const driver = new Driver(12);
+  const driver = new Driver();
   driver.declare("c", uniqueBy("n"));
   driver.run(put("c/b", { n: 1 }), put("c/x", {}), put("c/z", {}));
   const idsAfter = (n: IndexValue, id: string, reverse: boolean): string => {
@@ -172,7 +173,7 @@ Deno.test("scan: in a unique index, the id of `after` decides a tie, with or wit
 });
 
 Deno.test("scan: a key that is no JSON object has no fields, and is returned as it is", () => {
-  const driver = new Driver(12);
+  const driver = new Driver();
   driver.run(put("c/1", '{"a":1,'), put("c/2", { a: 1, b: 2 }));
   const valuesWhere = (a: IndexValue): unknown[] => {
     const plan: Plan = { ...all, where: [{ path: "a", operator: "in", values: [a] }], select: ["b"] };
@@ -185,7 +186,7 @@ for (const ending of ["finished", "timed out", "disconnected", "closed", "discar
   Deno.test(`scan: a long poll that is ${ending} leaves no pin and no timer, and the next one runs`, async () => {
     using _ = setThresholds({ "kvScan.sliceWork": 8, "kvScanQueue.running": 1, "kvEntry.smallStoreKeys": 0 });
     const clock = new TurnClock();
-    const driver = new Driver(12, { clock });
+    const driver = new Driver(currentVersion, { clock });
     driver.run(...listOf(600, (at) => put(`c/${at}`, { at })));
     using pins = countPins();
     const plan: Plan = { ...all, to: "11", where: [{ path: "at", operator: "lt", values: [10] }], limit: 0 };
@@ -226,7 +227,7 @@ Deno.test("scan: a slice reads fewer records if they are slow to read", () => {
   using _ = setThresholds({ "kvScan.sliceWork": 100 });
   const filter: Plan = { ...all, where: [{ path: "a", operator: "in", values: [1] }] };
   const firstSliceOf = (doc: object, plan: Plan): unknown => {
-    const driver = new Driver(12);
+    const driver = new Driver();
     driver.declare("c", by("n"));
     driver.run(...listOf(8, (at) => put(`c/${at}`, doc)));
     return (driver.machine.query(findOf(plan)) as FoundAnswer).kind;

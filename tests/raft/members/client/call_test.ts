@@ -7,6 +7,7 @@ import type { LeaderDialler } from "../../../../raft/members/client/leader_diall
 import { finishUpgrade } from "../../../../raft/members/client/upgrade.ts";
 import type { MemberReply } from "../../../../raft/members/shared/protocol.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
+import { currentVersion, minWireVersion } from "../../../../raft/core/version.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
 import { slow } from "../../../support/slow.ts";
 
@@ -58,9 +59,9 @@ async function outcomeOf(
   replies: (MemberReply | null)[],
 ): Promise<MembersError["outcome"]> {
   using simulation = new Simulation({ seed: 1 });
-  const configuration = { version: 9, addresses: new Map([["n1#a", "n1:1"]]) };
+  const configuration = { version: minWireVersion, addresses: new Map([["n1#a", "n1:1"]]) };
   const node = {
-    hello: { nodeId: "n1#a", version: 10 },
+    hello: { nodeId: "n1#a", version: currentVersion },
     about: () => Promise.resolve({ configuration, waiting: "", progress: [] }),
     request({ kind }: { kind: string }) {
       const reply = kind === "delay" || replies.length === 0 ? busy : replies.shift();
@@ -109,7 +110,7 @@ Deno.test("members: a client outlives the only node that it was given", async ()
 Deno.test("members: finishUpgrade() names a leader that is older than another member, and sends nothing", async () => {
   using simulation = new Simulation({ seed: 1 });
   const requests: unknown[] = [];
-  const configuration = { version: 9, addresses: new Map([["n1#a", "n1:1"], ["n2#b", "n2:1"]]) };
+  const configuration = { version: minWireVersion, addresses: new Map([["n1#a", "n1:1"], ["n2#b", "n2:1"]]) };
   const nodeOf = (nodeId: string, version: number) => ({
     hello: { nodeId, version },
     about: () => Promise.resolve({ configuration, waiting: "", progress: [] }),
@@ -118,9 +119,11 @@ Deno.test("members: finishUpgrade() names a leader that is older than another me
   });
   const dialler = {
     options: { clock: simulation.clock, timeoutMs: 500 },
-    leader: () => Promise.resolve({ node: nodeOf("n1#a", 9) }),
-    member: () => Promise.resolve(nodeOf("n2#b", 10)),
+    leader: () => Promise.resolve({ node: nodeOf("n1#a", minWireVersion) }),
+    member: () => Promise.resolve(nodeOf("n2#b", currentVersion)),
   };
-  await simulation.run(() => assertRejects(() => finishUpgrade(dialler as never), MembersError, "n1 runs version 9"));
+  await simulation.run(() =>
+    assertRejects(() => finishUpgrade(dialler as never), MembersError, `n1 runs version ${minWireVersion}`)
+  );
   assertEquals(requests, []);
 });

@@ -3,7 +3,6 @@
  * its former cluster.
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { currentVersion } from "../../../../raft/core/version.ts";
 import { recoverDataDirectory } from "../../../../raft/rsm/admin/disk.ts";
 import { readMeta, writeMeta } from "../../../../raft/storage/meta.ts";
 import { MembersWorld } from "../world.ts";
@@ -12,7 +11,6 @@ import { slow } from "../../../support/slow.ts";
 
 Deno.test("if a learner had no log when its cluster was recovered on another node, the learner waits and tells the operator what to do", async () => {
   const world = new MembersWorld(1);
-  for (const name of world.names) world.versions.set(name, currentVersion);
   await world.simulation.run(async () => {
     await world.bootstrap();
     const former = world.status("n1")?.clusterId ?? "";
@@ -41,7 +39,6 @@ Deno.test("if a learner had no log when its cluster was recovered on another nod
 
 slow.test("a recovered cluster remembers its members' former addresses, which outdated flags may still list", async () => {
   const world = new MembersWorld(2);
-  for (const name of world.names) world.versions.set(name, currentVersion);
   await world.simulation.run(async () => {
     await world.bootstrap();
     for (const name of world.names) world.kill(name);

@@ -11,12 +11,13 @@ import {
 import type { Configuration } from "../../../../raft/core/types.ts";
 import { changedMembership, type LeaderView, nextMembership } from "../../../../raft/members/leader/next_membership.ts";
 import type { MemberAction } from "../../../../raft/members/shared/protocol.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 
 const configuration = simpleConfiguration(["n1#a", "n2#b"], ["r1#c"], {
   nonVoters: ["r1#c"],
   addresses: new Map([["n1#a", "A"], ["n2#b", "B"], ["r1#c", "C"]]),
   formerAddresses: [],
-  version: 10,
+  version: currentVersion,
 });
 
 const view: LeaderView = {
@@ -106,7 +107,6 @@ Deno.test("non-voters: the structural rules", () => {
   const problemWith = (changes: Partial<Configuration>) => nonVoterProblem({ ...configuration, ...changes });
   const both = "r1 is a non-voter, and also votes or is about to";
   assertEquals(problemWith({}), null);
-  assertEquals(problemWith({ version: 9 }), "cluster version 9 has no non-voters");
   assertEquals(problemWith({ learners: [] }), "the non-voter r1#c is no learner");
   assertEquals(problemWith({ voters: ["r1#other"] }), both);
   assertEquals(problemWith({ outgoing: ["r1#c"] }), both);

@@ -21,6 +21,7 @@ import { withNodeKey } from "../../../../raft/wire/node_proof.ts";
 import { leaderTarget } from "../../../../raft/wire/relay_hello.ts";
 import { readAnyBody } from "../../../../raft/wire/rpc.ts";
 import { RpcClient } from "../../../../raft/wire/rpc_client.ts";
+import { minWireVersion } from "../../../../raft/core/version.ts";
 
 /** A node under test. */
 export interface Target {
@@ -43,7 +44,7 @@ export function claimsOf(memberId: string): Record<string, Claim> {
     "nothing": { hello: {} },
     "a made-up id": { hello: { nodeId } },
     "a member's id": { hello: { nodeId: memberId } },
-    "the last release": { hello: { nodeId, version: 11 } },
+    "the last release": { hello: { nodeId, version: minWireVersion } },
     "to be a relay": { hello: { nodeId, address: "relayed for 127.0.0.1:1" } },
     "another key": { hello: { nodeId }, secret: "x".repeat(32) },
   };

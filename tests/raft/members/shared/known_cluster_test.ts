@@ -3,6 +3,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { emptyConfiguration } from "../../../../raft/core/configuration.ts";
 import { KnownCluster } from "../../../../raft/members/shared/known_cluster.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
 
 Deno.test("known cluster: a stop ends dials and requests at once, and refuses later ones", async () => {
@@ -14,7 +15,7 @@ Deno.test("known cluster: a stop ends dials and requests at once, and refuses la
       ...cluster.platform("new"),
       meta: { meta: { memberId: "new#1", clusterName: "balsa", clusterId: "" } },
       stored: emptyConfiguration,
-      version: 10,
+      version: currentVersion,
       addressSources: () => ({ listen: "new:7001", bound: "10.0.0.9:7001" }),
       askTimeoutMs: 1_000,
     });

@@ -3,7 +3,6 @@ import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/
 import { type KvServer, MembersClient, NodeOptionsError, type Platform, TokensClient } from "../../../../mod.ts";
 import { ShardClerk, ShardTokens } from "../../../../kv/mod.ts";
 import { overrideThresholds } from "../../../../raft/common/hooks/thresholds.ts";
-import { currentVersion } from "../../../../raft/core/version.ts";
 import { NodeClient, refused } from "../../../../raft/members/shared/protocol.ts";
 import { RaftNode } from "../../../../raft/node/node.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
@@ -94,7 +93,7 @@ test("node key: without tokens, an anonymous caller's requests succeed", { nodeK
 
 const closedShapes = {
   "a single node": { size: 1 },
-  "a single node with a key, at cluster version 11": { size: 1, nodeKey, version: 11 },
+  "a single node with a key": { size: 1, nodeKey },
   "a cluster and its relays": { nodeKey },
 };
 
@@ -300,36 +299,6 @@ slow(test)("node key: a start finds a token in a log that stays on disk, and rea
     RaftNode.prototype.readEvicted = readEvicted;
   }
 });
-
-slow.test("node key: the first token, or a second member, ends the upgrade delay", async () => {
-  await simulate({ ...defaults, nodeKey, version: 11 }, async (cluster, simulation) => {
-    for (const id of cluster.ids) await restart(cluster, id, { version: undefined });
-    await addToken(cluster);
-    await simulation.sleep(500);
-    await assertFramesClosed(cluster.platform("anonymous"), [targetOf(cluster.server("n1"))]);
-  });
-  await simulate({ ...defaults, size: 1, nodeKey, version: 11 }, async (cluster) => {
-    const token = await addToken(cluster);
-    await restart(cluster, "n1", { version: undefined });
-    const { address } = await cluster.start("n2", { join: cluster.addresses, version: undefined });
-    await membersOf(cluster, token).add("n2", address);
-    assertEquals(cluster.server("n1").status().clusterVersion, 12);
-  });
-});
-
-slow(test)(
-  "node key: a member with another key blocks the switch, and is not cut off",
-  { nodeKey, version: 11 },
-  async (cluster, simulation) => {
-    const token = await addToken(cluster);
-    for (const id of ["n1", "n2"]) await restart(cluster, id, { version: undefined });
-    await restart(cluster, "n3", { version: undefined, nodeKey: otherKey });
-    await assertRejects(() => membersOf(cluster, token).finishUpgrade(), Error, "has not; start it with");
-    await restart(cluster, "n3", { version: undefined });
-    await simulation.sleep(1_000);
-    assertEquals(await membersOf(cluster, token).finishUpgrade(), currentVersion);
-  },
-);
 
 function withShards(
   options: ShardedWorldOptions,

@@ -8,6 +8,7 @@ import { Raft } from "../../../../raft/core/raft.ts";
 import type { NodeContext } from "../../../../raft/node/contracts/context.ts";
 import { defaultTiming } from "../../../../raft/node/contracts/timing.ts";
 import type { Storage } from "../../../../raft/storage/storage.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { testConfig } from "../../core/cluster.ts";
 import { MemoryStorage } from "../../storage/memory_storage.ts";
@@ -22,7 +23,7 @@ export function contextWith({ storage = {}, ...overrides }: ContextOverrides): N
   const memory = MemoryStorage.create({ initialConfiguration: simpleConfiguration(["n1", "n2"]) });
   return {
     id: "n1",
-    version: 3,
+    version: currentVersion,
     clock: new ManualClock(),
     timing: defaultTiming,
     raft: new Raft(testConfig("n1"), memory.initial),

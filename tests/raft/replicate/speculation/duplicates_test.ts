@@ -42,7 +42,7 @@ function applied(rejectsDuplicates: boolean, ...batches: ExecutedBatch<string>[]
   const results = ([{ kind: "open" }, { kind: "begin", id: 7 }, entry] as const).map((command) =>
     sessions.apply(commandCodec.decode(commandCodec.encode(command)), { clusterTimeMs: nowMs })
   );
-  return { sessions, events, result: results.at(-1), since: commandCodec.sinceOf(entry) };
+  return { sessions, events, result: results.at(-1) };
 }
 
 Deno.test("duplicates: a duplicate is a serial number with two results in the same session", () => {
@@ -55,16 +55,16 @@ Deno.test("duplicates: a duplicate is a serial number with two results in the sa
   assertEquals(findDuplicate([ran(0, 0, "a"), ran(0, 0, "b")]), null);
 });
 
-Deno.test("duplicates: since version 7, an entry with a duplicate has no effect", () => {
-  const { sessions, events, result, since } = applied(true, ran(1, 1, "a", "b"), ran(1, 2, "c"));
-  assertEquals([result, since, events], [{ kind: "changes", results: null }, 7, []]);
+Deno.test("duplicates: an entry with a duplicate has no effect", () => {
+  const { sessions, events, result } = applied(true, ran(1, 1, "a", "b"), ran(1, 2, "c"));
+  assertEquals([result, events], [{ kind: "changes", results: null }, []]);
   assertEquals([sessions.sequence, sessions.known.peek(1)?.results()], [1, []]);
 });
 
 Deno.test("duplicates: before version 7, an entry with a duplicate takes effect and is reported, and one result is kept", () => {
   for (const [serial, kept] of [[1, ["a", "b"]], [2, ["a", "c"]]] as const) {
-    const { sessions, events, result, since } = applied(false, ran(1, 1, "a", "b"), ran(1, serial, "c"));
-    assertEquals([result, since], [{ kind: "changes", results: [["a", "b"], ["c"]] }, 4]);
+    const { sessions, events, result } = applied(false, ran(1, 1, "a", "b"), ran(1, serial, "c"));
+    assertEquals(result, { kind: "changes", results: [["a", "b"], ["c"]] });
     assert(events.length === 1 && events[0]!.includes(`call ${serial} of session 1 was executed twice`));
     const copy = restored(sessions.slices());
     assertEquals([copy.sessions.known.peek(1)?.results(), copy.events], [[[1, kept[0]], [2, kept[1]]], []]);

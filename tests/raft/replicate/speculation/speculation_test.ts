@@ -8,6 +8,7 @@ import { SpeculativeExecutor } from "../../../../raft/replicate/speculation/exec
 import { SpeculativeSessions } from "../../../../raft/replicate/speculation/speculative_sessions.ts";
 import { Service, speculate } from "../../../../raft/mod.ts";
 import { SeededRandom, Simulation } from "../../../../raft/testing/mod.ts";
+import { currentVersion, minWireVersion } from "../../../../raft/core/version.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 import { Line } from "../../rsm/service/line_cluster.ts";
@@ -58,7 +59,7 @@ class SpeculativeLine extends Line {
 
 /** An executor with one open session. */
 class Leader {
-  readonly line = new SpeculativeLine(10);
+  readonly line = new SpeculativeLine();
   readonly sessions = new SpeculativeSessions(this.line);
   readonly events: string[] = [];
   /** For each answered request: its results, or else the reason or kind of its outcome. */
@@ -70,8 +71,8 @@ class Leader {
     id: "n1",
     leader: "n1",
     state: "running",
-    version: 10,
-    clusterVersion: 10,
+    version: currentVersion,
+    clusterVersion: currentVersion,
     isClockChecked: true,
     readableState: { currentTerm: 1 },
     fail: (error: Error) => this.events.push(error.message),
@@ -266,19 +267,20 @@ test("after old entries, commands wait until the replicas agree", async (leader)
   leader.line.isInitialized = leader.mayUpgrade = true;
   leader.sessions.apply({ kind: "plain", commands: ["a"] }, { clusterTimeMs: 0, index: 1 });
   leader.isAgreed = false;
+  leader.node.clusterVersion = minWireVersion;
   leader.send(1, ["v4"]);
   assertEquals(await leader.commit(), ["begin"]);
   await leader.line.clock.advance(350);
   assertEquals(await leader.commit(), []);
   leader.isAgreed = true;
   await leader.line.clock.advance(5);
-  assertEquals([await leader.commit(), leader.replies, leader.requestedVersions], [[1], ["2"], [11]]);
+  assertEquals([await leader.commit(), leader.replies, leader.requestedVersions], [[1], ["2"], [currentVersion]]);
 });
 
 Deno.test("Service: refuses a machine with `running` or `repeat`, unless it is given `speculate`", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
-    const line = new SpeculativeLine(10);
+    const line = new SpeculativeLine();
     const peers = { n1: "127.0.0.1:1" };
     const options = { id: "n1", listen: peers.n1, peers, dataDir: "data", platform: simulation.process("n1").start() };
     for (const machine of [line, Object.assign(new Line(), { repeat: () => true })]) {

@@ -4,21 +4,22 @@ import { maxCounter } from "../../../../raft/common/encoding/fields.ts";
 import {
   clusterScale,
   firstSequence,
-  legacyFirstSequence,
-  legacySequenceAfterLoss,
   sequenceAfterLoss,
   shardScale,
   skippedNumbers,
 } from "../../../../raft/rsm/service/sequence.ts";
+import { rulesOf } from "../../../../raft/legacy/versions.ts";
+import { firstSequenceUnder, sequenceAfterLossUnder } from "../../../../raft/legacy/sessions.ts";
 
 const dayMs = 86_400_000;
 const nowMs = Date.UTC(2027, 0);
 const step = 2 ** 39;
+const [version9, version12] = [rulesOf(9), rulesOf(12)];
 const scales = [clusterScale, shardScale];
 
 Deno.test("sequence: the results of the formulas must never change, because they affect the replicated state", () => {
-  assertEquals(legacyFirstSequence(nowMs), 115_120_742_400_000);
-  assertEquals(legacySequenceAfterLoss(7, nowMs - dayMs, nowMs, false), 115_120_742_400_000 + step);
+  assertEquals(firstSequenceUnder(version12, nowMs), 115_120_742_400_000);
+  assertEquals(sequenceAfterLossUnder(version9, 7, nowMs - dayMs, nowMs), 115_120_742_400_000 + step);
   assertEquals(firstSequence(nowMs, clusterScale), 115_120_742_400_000 + 63 * step);
   assertEquals(sequenceAfterLoss(7, nowMs - dayMs, nowMs, clusterScale), 115_120_742_400_000 + 64 * step);
   assertEquals(firstSequence(nowMs, shardScale), 28_780_185_600_000 - step);
@@ -44,10 +45,10 @@ Deno.test("sequence: a restore resumes at the number of its time, whichever back
 });
 
 Deno.test("sequence: a restore of the oldest backup exceeds 64 restores in a row by 0.17.0", () => {
-  const first = legacyFirstSequence(nowMs);
+  const first = firstSequenceUnder(version12, nowMs);
   let sequence = first;
   for (let day = 0; day < 64; day++) {
-    sequence = legacySequenceAfterLoss(sequence, nowMs + day * dayMs, nowMs + (day + 1) * dayMs, false) + 1_000;
+    sequence = sequenceAfterLossUnder(version9, sequence, nowMs + day * dayMs, nowMs + (day + 1) * dayMs) + 1_000;
   }
   assertGreater(sequenceAfterLoss(first, nowMs, nowMs + 64 * dayMs + 1_000, clusterScale), sequence);
 });
@@ -87,7 +88,7 @@ Deno.test("sequence: a clock in 1970 or beyond 2083 neither lowers nor exhausts 
 
 Deno.test("sequence: up to cluster version 12, the offset of a recovery grows to 64 steps, and stays there", () => {
   const resumed = [62, 63, 64].map((steps) =>
-    legacySequenceAfterLoss(legacyFirstSequence(nowMs - dayMs) + steps * step, nowMs - dayMs, nowMs, true)
+    sequenceAfterLossUnder(version12, firstSequenceUnder(version12, nowMs - dayMs) + steps * step, nowMs - dayMs, nowMs)
   );
-  assertEquals(resumed, [63, 64, 64].map((steps) => legacyFirstSequence(nowMs) + steps * step));
+  assertEquals(resumed, [63, 64, 64].map((steps) => firstSequenceUnder(version12, nowMs) + steps * step));
 });
