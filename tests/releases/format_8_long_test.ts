@@ -9,11 +9,9 @@ import { ShardGroupMachine } from "../../kv/shards/machine/machine.ts";
 import { owned } from "../../kv/state/entry.ts";
 import { rebuildStore } from "../../kv/stopped_store.ts";
 import { firstVersions } from "../../kv/legacy/versions.ts";
-import * as balsa from "../../mod.ts";
 import { Clerk, KvServer, type KvServerOptions, ShardClerk, ShardServer } from "../../mod.ts";
 import { Sessions } from "../../raft/rsm/service/server/sessions.ts";
 import { until } from "../support/until.ts";
-import { declared, wideValue, writeCompactSwitch } from "./data/compact_switch.ts";
 import { address, coverBySnapshot } from "./data/stages.ts";
 import { StoredData } from "./data/stored_data.ts";
 import { releases } from "./releases.ts";
@@ -90,7 +88,7 @@ for (const { name: release } of releases) {
       assertEquals(storesOf(copy).map(contentsOf), contents, directory);
       assertEquals(await snapshotOf(copy), snapshot, directory);
       for (const [at, { state: { store } }] of storesOf(copy).entries()) {
-        assert(store.isCompact, directory);
+        assert(store.accounting.format.isCompact, directory);
         assertLessOrEqual(store.memoryBytes, charges[at]!, directory);
       }
     }
@@ -111,7 +109,12 @@ for (const { name: release } of releases) {
   });
 }
 
-async function checkSwitchInLog(data: StoredData): Promise<void> {
+// Only this release could write both versions. Its store and its shard each log a put of `wideValue`, which only version
+// 12 accepts, and a record, before and after the switch.
+Deno.test("data of 0.17.0: a log with the switch to version 12 charges each write as its version did", async () => {
+  await using data = await StoredData.of("0.17.0");
+  // It fits into the quota as UTF-8, but not at the two bytes for each character that version 11 charges.
+  const wideValue = "漢".padEnd(600_000, "a");
   const controllers = [address(2)];
   const node = (id: string, n: number) => data.soleNodeIn("switch", id, n);
   await using _store = await KvServer.start(await node("n1", 1));
@@ -122,22 +125,7 @@ async function checkSwitchInLog(data: StoredData): Promise<void> {
   for (const clerk of [plain, sharded]) {
     assertEquals(await clerk.count({ prefix: "wide/11" }), 0, "the write before the switch must be refused");
     assert(await clerk.get("wide/12") === wideValue, "the write after the switch must be accepted");
-    const users = collections.collection(clerk, "{a}/users", declared);
+    const users = collections.collection(clerk, "{a}/users", { unique: { email: ["email"] } });
     for (const id of ["11", "12"]) assertEquals((await users.getBy("email", `${id}@é`))?.id, id);
   }
-}
-
-const claim = "a log with the switch to version 12 charges each write as its version did";
-
-for (const { name: release } of releases.filter(({ clusterVersion }) => clusterVersion >= 12)) {
-  Deno.test(`data of ${release}: ${claim}`, async () => {
-    await using data = await StoredData.of(release);
-    await checkSwitchInLog(data);
-  });
-}
-
-Deno.test(`data of this code: ${claim}`, async () => {
-  await using data = await StoredData.empty();
-  await writeCompactSwitch({ balsa }, collections, data.directory, data.node.platform);
-  await checkSwitchInLog(data);
 });

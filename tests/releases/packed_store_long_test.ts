@@ -120,7 +120,9 @@ function run(releases: readonly Release[], seed: number): string[] {
   for (const machine of machines) {
     machine.usesVersion(10);
     if (seed % 2 === 0) machine.bootstrapped(0);
-    if (seed % 4 < 2) machine.state.store.keepVersions(2 ** (31 + seed % 4) - 3);
+    if (seed % 4 < 2) {
+      machine.apply({ kind: "keepVersions", above: 2 ** (31 + seed % 4) - 3 }, { sequence: 0, clusterTimeMs: 0 });
+    }
   }
   const query = (query: KvQuery): unknown => alike(machines, (machine) => replyOf(machine, query));
   const outcomes = new Set<string>();

@@ -60,7 +60,7 @@ function run(releases: readonly Release[], seed: number, smallKeys: number): Set
   const machines = releases.map((release) => new release.KvMachine());
   for (const machine of machines) {
     machine.usesVersion(10);
-    machine.state.store.countMemory();
+    machine.bootstrapped(0);
   }
   const outcomes = new Set<string>();
   let views: Iterator<Uint8Array>[][] = [];

@@ -20,7 +20,10 @@ const packing = { "kvEntry.smallStoreKeys": 0, "kvPackedMap.leafSize": 4 };
 needingHistory("0.14.0").test("releases: text in many scripts gives the snapshots and digests of 0.14.0", async () => {
   using _ = setThresholds(packing);
   const machines = [new KvMachine(), new (await importRelease("0.14.0")).KvMachine()];
-  for (const machine of machines) machine.bootstrapped(0);
+  for (const machine of machines) {
+    machine.usesVersion(10);
+    machine.bootstrapped(0);
+  }
   for (const [at, value] of [...values, ...values.toReversed()].entries()) {
     const put = { kind: "put", key: `k${at % values.length}`, value } as const;
     const context = { sequence: 1 + at, clusterTimeMs: 1 };

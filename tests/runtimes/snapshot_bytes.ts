@@ -14,7 +14,13 @@ import type { Driver } from "../kv/state/collections/driver.ts";
 
 function describe({ machine, store }: Driver): string {
   const checksum = createHash("sha256").update(snapshotOf(machine)).digest("hex");
-  return [store.isCompact ? "compact" : "legacy", store.hash(), machine.digest(), store.bytes, checksum].join(" ");
+  return [
+    store.accounting.format.isCompact ? "compact" : "legacy",
+    store.hash(),
+    machine.digest(),
+    store.bytes,
+    checksum,
+  ].join(" ");
 }
 
 for (const smallStoreKeys of [undefined, 0]) {

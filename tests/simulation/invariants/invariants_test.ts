@@ -250,7 +250,7 @@ Deno.test("non-voters: reports a mark that is misplaced, or that changes without
   const { view, check } = scene();
   const node = view("a");
   const withLearner = (learner: string, nonVoters: readonly string[]): Configuration => (
-    { ...simpleConfiguration(["a", "b"], [learner]), nonVoters, version: 10 }
+    { ...simpleConfiguration(["a", "b"], [learner]), nonVoters }
   );
   const problemOf = (before: Configuration, configuration: Configuration): string => {
     node.state.log.configurationAt = () => before;
@@ -267,7 +267,6 @@ Deno.test("non-voters: reports a mark that is misplaced, or that changes without
   assertMatch(problemOf(withLearner("requested", []), withLearner("requested", ["requested"])), /is demoted/);
   assertMatch(problemOf(none, withLearner("d", ["b"])), /b is not a learner/);
   assertMatch(problemOf(none, withLearner("b#2", ["b#2"])), /b is a non-voter, and also votes/);
-  assertMatch(problemOf(marked, { ...marked, version: 9 }), /at cluster version 9/);
 });
 
 Deno.test("candidate-is-voter: reports a non-member that campaigns", () => {
@@ -399,7 +398,7 @@ Deno.test("exactly-once: also checks repeated writes in a batch that contains ne
   assertMatch(batch(5, 3, [9, 4], "x") ?? "", /answers write 1.3 with 9, but the first answer was 3$/);
 });
 
-Deno.test("key-versions: reports a key version that is reused after monotonic versions were enabled", () => {
+Deno.test("key-versions: reports a key version that is reused", () => {
   const { executed } = scene().check("key-versions");
   const run = (index: number, operation: Operation, result: number, firstSerial = 0): string | null | undefined =>
     executed?.(execution(index, {
@@ -409,11 +408,7 @@ Deno.test("key-versions: reports a key version that is reused after monotonic ve
       result: { kind: "results", results: [result] },
     }));
   const put: Operation = { kind: "put", key: "k", value: "" };
-  assertEquals([run(1, put, 1), run(2, put, 1)], [null, null]);
-  assertEquals(
-    [run(3, { kind: "keepVersions", above: 1 }, 0), run(4, put, 2, 1), run(5, put, 3, 2)],
-    [null, null, null],
-  );
+  assertEquals([run(3, put, 1), run(4, put, 2, 1), run(5, put, 3, 2)], [null, null, null]);
   assertEquals(run(6, put, 2, 1), null, "a repeated write");
   assertMatch(run(7, put, 3) ?? "", /gives k version 3 at index 7, but the key already had version 3/);
 });

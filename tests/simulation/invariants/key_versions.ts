@@ -1,6 +1,5 @@
 /**
- * No key has the same version twice, even if it was deleted in between. This holds from the moment the operation
- * `keepVersions` is applied, which enables monotonic key versions.
+ * No key has the same version twice, even if it was deleted in between.
  *
  * @module
  */
@@ -30,7 +29,6 @@ export function keyVersions(): Invariant {
    * which is not a violation.
    */
   const done = new Set<string>();
-  let isEnabled = false;
   let lastIndex = 0;
   return {
     name: "key-versions",
@@ -41,12 +39,11 @@ export function keyVersions(): Invariant {
       if (result.kind !== "results") return null;
       for (const [at, operation] of command.commands.entries()) {
         if (operation === null) continue;
-        isEnabled ||= operation.kind === "keepVersions";
         const [key, version] = [versionedKeyOf(operation), result.results[at]];
         const write = command.kind === "batch" ? `${command.session}.${command.firstSerial + at}` : "";
         const isRepeated = done.has(write);
         if (write !== "") done.add(write);
-        if (!isEnabled || key === null || typeof version !== "number" || isRepeated) continue;
+        if (key === null || typeof version !== "number" || isRepeated) continue;
         const before = highest.get(key) ?? 0;
         if (version <= before) {
           return `${replica} gives ${key} version ${version} at index ${index}, but the key already had version ${before}`;

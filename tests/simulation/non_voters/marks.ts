@@ -20,8 +20,7 @@ export function unmarkedNames({ voters, outgoing, learners, nonVoters = [] }: Co
 
 /** Returns what is wrong with the non-voters of one configuration, or null. */
 export function markProblem(configuration: Configuration): string | null {
-  const { learners, nonVoters = [], version } = configuration;
-  if (nonVoters.length > 0 && version < 10) return `there are non-voters at cluster version ${version}`;
+  const { learners, nonVoters = [] } = configuration;
   const stray = nonVoters.find((id) => !learners.includes(id));
   if (stray !== undefined) return `the non-voter ${stray} is not a learner`;
   const both = markedNames(configuration).find((name) => unmarkedNames(configuration).includes(name));
