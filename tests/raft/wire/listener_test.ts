@@ -249,7 +249,7 @@ Deno.test("listener: a client or peer that announces an older version is refused
       [
         "version",
         `it speaks version ${version} of Balsa's protocol, but this node requires ${minWireVersion} or later; ` +
-        "upgrade it to this node's release",
+        "stop all nodes and clients and upgrade them at once, or upgrade to release 0.17.0 first",
       ],
     );
   }

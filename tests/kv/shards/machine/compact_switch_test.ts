@@ -2,6 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { firstVersions } from "../../../../kv/legacy/versions.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { configuration, configureAll, Group, transfer } from "../some_groups.ts";
 
 const legacy = firstVersions.isCompact - 1;
@@ -23,10 +24,10 @@ Deno.test("group switch: served shards become compact, a copy does not, and a re
   const [one] = groupsBeforeSwitch();
   const copy = one.chunks(2, 2, 2, 100);
   assertEquals(one.machine.stateBytes, 3 * legacyCharge);
-  assertEquals([0, 1].map(() => one.machine.usesVersion(firstVersions.isCompact, 0)), [true, false]);
+  assertEquals([0, 1].map(() => one.machine.usesVersion(currentVersion, 0)), [true, false]);
   const restored = new Group(1);
   await restored.machine.restore(ReadableStream.from(one.bytes()));
-  restored.machine.usesVersion(firstVersions.isCompact, 0);
+  restored.machine.usesVersion(currentVersion, 0);
   for (const group of [one, restored]) {
     assertEquals(group.machine.stateBytes, 2 * compactCharge + legacyCharge);
     assertEquals([group.chunks(2, 2, 2, 100), group.machine.digest()], [copy, one.machine.digest()]);
@@ -36,7 +37,7 @@ Deno.test("group switch: served shards become compact, a copy does not, and a re
 Deno.test("group switch: an arriving shard becomes compact, also if it is passed on at once", () => {
   for (const isPassedOn of [false, true]) {
     const [one, two] = groupsBeforeSwitch();
-    two.machine.usesVersion(firstVersions.isCompact, 0);
+    two.machine.usesVersion(currentVersion, 0);
     if (isPassedOn) configureAll([one, two], configuration(3, 1, 1, 3));
     transfer(one, two, 2, 2);
     assertEquals([two.machine.stateBytes, two.machine.state.frozen.size], [compactCharge, Number(isPassedOn)]);
@@ -46,6 +47,6 @@ Deno.test("group switch: an arriving shard becomes compact, also if it is passed
 Deno.test("group switch: a group that still counts encoded bytes then counts memory", () => {
   const { machine } = new Group(1, legacy);
   assertEquals(machine.state.countsMemory, false);
-  machine.usesVersion(firstVersions.isCompact, 0);
+  machine.usesVersion(currentVersion, 0);
   assertEquals(machine.state.countsMemory, true);
 });

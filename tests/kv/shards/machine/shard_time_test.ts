@@ -75,7 +75,7 @@ function assertEndsIn(group: TimedGroup, ms: number): void {
 }
 
 for (const skewMs of [8 * hourMs, -8 * hourMs]) {
-  for (const version of [before, firstVersions.hasShardTime, currentVersion]) {
+  for (const version of [before, currentVersion]) {
     Deno.test(`shard time: a move from version ${version} to a clock ${skewMs} ms off keeps the remaining times`, () => {
       const [one, two] = twoGroups([version, currentVersion], skewMs);
       const session = one.openSession(0);

@@ -35,7 +35,7 @@ Deno.test("builds: the switch wakes the leader, which repairs an index of releas
   driver.run({ kind: "expire", key: catalogKey, ttlMs: 9 }, { kind: "expire", key: "u@i/t0/sc#", ttlMs: 9 });
   const notified: number[] = [];
   driver.machine.onLeases = (expiryMs) => notified.push(expiryMs);
-  driver.switchTo(11);
+  driver.switchTo(currentVersion);
   assertEquals([notified, driver.ids("u", email)], [[0], null]);
   driver.lead();
   assertEquals(driver.keys("u@"), ["u@i/t0/sc#", "u@i/t0/sz#", catalogKey]);
@@ -46,7 +46,7 @@ Deno.test("builds: a full store adopts an intact index", () => {
   using _ = tinySteps();
   const driver = oldStore();
   driver.store.setQuota(1);
-  driver.switchTo(11);
+  driver.switchTo(currentVersion);
   driver.lead();
   assertEquals(driver.count("u", email), 3);
 });
@@ -56,7 +56,7 @@ Deno.test("builds: a lease that ends during an adoption leaves no entry behind",
   const driver = oldStore();
   const lease = Number(driver.apply({ kind: "grantLease", ttlMs: 100 }));
   driver.run({ ...put("u/c", { email: "c" }), kind: "putWithLease", lease });
-  driver.switchTo(11);
+  driver.switchTo(currentVersion);
   assertEquals(driver.apply({ ...put("u/c", { email: "d" }), kind: "putKeepingTtl" }), refused("leased"));
   while (parseProgress(driver.store.read("u@meta/progress").value)?.phase !== "fill") driver.run(step);
   driver.run({ kind: "revokeLease", lease });
@@ -67,7 +67,7 @@ Deno.test("builds: a lease that ends during an adoption leaves no entry behind",
 Deno.test("builds: an index that cannot be adopted stays enforced, and only a declaration tries it again", () => {
   const driver = oldStore();
   driver.run(put("u/d", { email: "a" }));
-  driver.switchTo(11);
+  driver.switchTo(currentVersion);
   assertEquals(driver.lead(), 1);
   const failure = { code: "taken", id: "d", holder: "a" } as const;
   assertEquals(driver.catalog("u")?.indexes, [{ tag: "t0", ...email, ready: true, failure }]);

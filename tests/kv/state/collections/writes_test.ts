@@ -4,6 +4,7 @@ import { type Operation, scopeOfOperation } from "../../../../kv/operations/mod.
 import type { WriteStep } from "../../../../kv/operations/steps.ts";
 import { entriesOf, indexerOf, specOf } from "../../../../kv/state/collections/index_keys.ts";
 import { labelOf, parseRefusal, refused } from "../../../../kv/state/collections/refusals.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 import { by, declaration, Driver, listOf, oldCatalog, put, remove, transaction, uniqueBy } from "./driver.ts";
 
@@ -61,7 +62,7 @@ Deno.test("collections 1: a catalog is a plain key before version 11, and declar
   assertEquals([driver.keys("u@"), driver.lead()], [["u@i/x", catalogKey], 0]);
   assertEquals(driver.store.read(catalogKey).value, oldCatalog(email));
   for (const replica of [driver.restarted(), driver]) {
-    replica.switchTo(11);
+    replica.switchTo(currentVersion);
     assertEquals(replica.apply(put("u/3", "no JSON")), refused("notAnObject"));
     // None of these is a record or a reserved key.
     replica.run(...["u/", "u/3/x", `u/${"x".repeat(513)}`, "u@x", "uu/3"].map((key) => put(key, "no JSON")));

@@ -2,7 +2,7 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import type { FoundAnswer, KvAnswer } from "../../../../kv/operations/answers.ts";
 import { type FindQuery, formatPlan, parsePlan } from "../../../../kv/operations/plans.ts";
 import { encodeValue, type IndexValue, specOf } from "../../../../kv/state/collections/index_keys.ts";
-import { type Condition, type Plan, PreparedPlan } from "../../../../kv/state/query/plan.ts";
+import { type FieldCondition, type Plan, PreparedPlan } from "../../../../kv/state/query/plan.ts";
 import { Slab } from "../../../../kv/state/packed/slab.ts";
 import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
@@ -72,7 +72,7 @@ function randomPlan(random: SeededRandom, driver: Driver): Plan {
     const parts = values.filter(() => random.chance(0.6)).map(encodeValue);
     prefixes = prefixes.flatMap((prefix) => parts.map((part) => prefix + part));
   }
-  const where = listOf(random.pick([0, 0, 1, 1, 2]), (): Condition => {
+  const where = listOf(random.pick([0, 0, 1, 1, 2]), (): FieldCondition => {
     const operator = random.pick(["in", "notIn", "lt", "lte", "gt", "gte", "startsWith", "hasEvery"] as const);
     if (operator === "hasEvery") return { path: "tags", operator, values: listOf(2, () => random.pick(values)) };
     const path = random.pick(["a", "b", "n", "id", "tags", "home.city"]);

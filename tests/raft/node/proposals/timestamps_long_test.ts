@@ -10,6 +10,7 @@ import type { RaftEvent } from "../../../../raft/core/message.ts";
 import { Timestamps } from "../../../../raft/node/proposals/timestamps.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { inWorld, numberOf } from "../../../kv/shards/in_world.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { simulatedTests } from "../../../support/simulate.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
@@ -19,7 +20,7 @@ const hourMs = 3_600_000;
 Deno.test("timestamps: the first entry of a term and the first entry after a forward step are marked", () => {
   const clock = new ManualClock();
   const timestamps = new Timestamps(clock);
-  const append = (afterMs: number, term: number, version = 7): number | undefined => {
+  const append = (afterMs: number, term: number, version = currentVersion): number | undefined => {
     clock.stall(afterMs);
     const { clusterTimeMs, elapsedMs } = timestamps.next(term, version);
     assertEquals(clusterTimeMs, clock.wallMs());
@@ -32,7 +33,7 @@ Deno.test("timestamps: the first entry of a term and the first entry after a for
   // Undoing a backward step is a forward step. The first timestamp after the step is never appended, as if its entry
   // had been refused. So the following entry must still be marked.
   clock.wallOffsetMs = 0;
-  timestamps.next(2, 7);
+  timestamps.next(2, currentVersion);
   assertEquals([append(300.5, 2), append(100, 2)], [298, undefined]);
   clock.wallOffsetMs = hourMs;
   assertEquals(append(100, 3, 6), undefined, "earlier releases cannot read the mark");
@@ -61,7 +62,7 @@ Deno.test("timestamps: a new leader measures elapsedMs from the arrival of the l
     clock.stall(1_000);
     timestamps.observe(event);
     clock.stall(100);
-    return timestamps.next(2, 7).elapsedMs;
+    return timestamps.next(2, currentVersion).elapsedMs;
   };
   const events = [appending(5), { type: "snapshotReceived", from: "a", snapshot } as const, appending(0)];
   assertEquals(events.map(elapsedAfter), [98, 98, 1_098]);

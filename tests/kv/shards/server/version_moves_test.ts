@@ -1,6 +1,6 @@
-/** Shards move between groups before and after their switch to cluster version 12. */
+/** Shards move between groups of the last cluster version and of the current one. */
 import { assertEquals } from "@std/assert";
-import { firstVersions } from "../../../../kv/legacy/versions.ts";
+import { currentVersion, minWireVersion } from "../../../../raft/core/version.ts";
 import { slow } from "../../../support/slow.ts";
 import { until } from "../../../support/until.ts";
 import { inWorld, numberOf } from "../in_world.ts";
@@ -12,11 +12,11 @@ const values = new Map<string, string | Uint8Array>([
   ["keys", "я".repeat(5_000)],
 ]);
 
-slow.test("shards: a shard stays whole in moves from version 11 to 12, and is served while it cannot move back", () => {
+slow.test("shards: a shard stays whole in moves to the current cluster version, and is served while it cannot move back", () => {
   const versions = new Map([
-    [1, firstVersions.isCompact - 1],
-    [2, firstVersions.isCompact],
-    [3, firstVersions.isCompact - 1],
+    [1, minWireVersion],
+    [2, currentVersion],
+    [3, minWireVersion],
   ]);
   const versionOf = (group: number): number => versions.get(group)!;
   const options = { groups: [1, 2, 3], servers: 1, shardCount: 1, chunkBytes: 500, upgradeAfterMs: 0, versionOf };
@@ -48,9 +48,9 @@ slow.test("shards: a shard stays whole in moves from version 11 to 12, and is se
     await moveTo(2);
     assertEquals((await controller.move(0, 1)).kind, "silentReceiver");
     await check();
-    versions.set(1, firstVersions.isCompact);
+    versions.set(1, currentVersion);
     restart(1);
-    await until("the switch", () => statusOf(1)?.clusterVersion === firstVersions.isCompact, { clock });
+    await until("the switch", () => statusOf(1)?.clusterVersion === currentVersion, { clock });
     await moveTo(1);
     await moveTo(2);
   });
