@@ -101,7 +101,7 @@ Deno.test("work: a count without an index visits each key once, in slices, and t
 });
 
 Deno.test("work: a page ends at its bytes, or after many nested folders", () => {
-  using _ = setThresholds({ "kvQueries.pageBytes": 64, "kvRecords.skipped": 2 });
+  using _ = setThresholds({ "kvFoundPage.bytes": 64, "kvRecords.skipped": 2 });
   const driver = new Driver();
   driver.declare("u", by("a"));
   driver.run(...listOf(9, (n) => put(`u/${n}/x`, "")), ...["u/a", "u/b"].map((key) => put(key, { b: "x".repeat(64) })));

@@ -8,6 +8,7 @@ import { simpleConfiguration } from "../../../../raft/core/configuration.ts";
 import { InvariantError } from "../../../../raft/core/invariant.ts";
 import { type Entry, type SnapshotMeta, zeroEntryId } from "../../../../raft/core/types.ts";
 import { ApplyQueue } from "../../../../raft/node/apply/apply.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { ManualClock, settle } from "../../../support/manual_clock.ts";
 import { contextWith } from "../support/context.ts";
 
@@ -65,7 +66,7 @@ Deno.test("a snapshot replaces the entries queued before it; later entries wait 
 });
 
 Deno.test("applying stops at an entry or snapshot whose cluster version the node does not support", () => {
-  const later = { ...configuration, version: 4 };
+  const later = { ...configuration, version: currentVersion + 1 };
   const entries = queue();
   const change = { kind: "configuration", index: 3, term: 1, clusterTimeMs: 0, configuration: later } as const;
   entries.queue.add(null, [...noops(1, 2), change, ...noops(4, 4)]);
