@@ -55,8 +55,10 @@ slow.test("connect fails a write that is waiting when it stops, so that Deno doe
   const app = stack.use(new Subprocess(evaluate(program), { env, stdin: "piped" }));
   assertEquals(await app.line(), "true");
   await server.close();
+  // On a busy machine, the first calls may have waited too.
+  const earlier = proxy.printed.length;
   await app.process.stdin.close();
-  await proxy.until("the write to wait", () => proxy.printed.includes("Calls are waiting"));
+  await proxy.until("the write to wait", () => proxy.printed.includes("Calls are waiting", earlier));
 
   assertEquals(await proxy.stop("SIGTERM"), 0, proxy.printed);
   await app.until("the write to fail", () => app.printed.includes("failed to call"));
