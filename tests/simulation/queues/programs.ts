@@ -18,7 +18,7 @@ const falseComparison = { key: `${queueName}missing`, value: "" };
 const reusedIds = ["a", "a/b", "b"];
 
 /** The errors that faults may cause. */
-const expectedCodes = new Set(["timeout", "unknown", "lockLost"]);
+const expectedCodes = new Set(["timeout", "overloaded", "unknown", "lockLost"]);
 
 export class Programs {
   readonly jobs: JobHistory[] = [];
