@@ -29,4 +29,6 @@ export interface Rules {
   readonly joinsBuilds: boolean;
   /** Deleting the prefix `NAME/` keeps the queue NAME; see `kv/operations/delete_prefix.ts`. */
   readonly keepsQueues: boolean;
+  /** A client's write of an index entry is refused, and never ignored; see `legacy/index_writes.ts`. */
+  readonly refusesIndexWrites: boolean;
 }

@@ -43,6 +43,7 @@ export const firstVersions = {
   isCompact: 12,
 
   keepsQueues: 13,
+  refusesIndexWrites: 13,
   /** A new shard starts on the scale of `raft/rsm/service/sequence.ts`. */
   startsShardsByScale: 13,
   /** Key versions are monotonic without a command that enables that; see `key_versions.ts`. */

@@ -2,25 +2,16 @@
  * The writes of one command, which take effect together or not at all, and which obey the rules of collections
  * (`kv/state/collections/mod.ts`).
  *
- * A write to a reserved key is refused, with two exceptions:
- * - Clients of release 0.15 write entries themselves, in a transaction that compares the catalog. Those writes are
- *   ignored.
- * - A put of a well-formed catalog declares its definitions, as an import does. Nothing else in it is trusted. It takes
- *   no step of a build, so that it can be undone. No other operation may turn a plain key into a catalog.
+ * A write to a reserved key is refused, with one exception. A put of a well-formed catalog declares its definitions, as
+ * an import does. Nothing else in it is trusted. It takes no step of a build, so that it can be undone. No other
+ * operation may turn a plain key into a catalog.
  *
  * @module
  */
-import {
-  type Catalog,
-  catalogSuffix,
-  indexesSuffix,
-  isRecordOf,
-  parseCatalog,
-  progressSuffix,
-} from "../state/collections/catalog.ts";
+import { type Catalog, catalogSuffix, isRecordOf, parseCatalog, progressSuffix } from "../state/collections/catalog.ts";
 import { declare } from "../state/indexing/declare.ts";
 import { EntryChanges, type RecordChange, settle } from "../state/indexing/entries.ts";
-import { type Definition, specOf } from "../state/collections/index_keys.ts";
+import type { IndexWrites } from "../legacy/index_writes.ts";
 import { refused } from "../state/collections/refusals.ts";
 import type { NumericOutcome, OperationFailure, Savepoint, UndoRecord } from "../state/store.ts";
 import type { Value } from "../values.ts";
@@ -67,7 +58,7 @@ export function alone<Item extends Write>(definition: OperationDefinition<Item>)
 export class Writes {
   readonly #state: KvState;
   readonly #context: CommandContext;
-  readonly #isCompared: (key: string) => boolean;
+  readonly #indexWrites: IndexWrites | null;
   readonly #savepoint: Savepoint;
   readonly #bytesBefore: number;
   readonly #undo: Undo[] = [];
@@ -75,11 +66,10 @@ export class Writes {
   /** The last step that wrote a record. */
   lastRecordPosition = 0;
 
-  /** `isCompared` says whether the transaction compares a key. */
-  constructor(state: KvState, context: CommandContext, isCompared: (key: string) => boolean = () => false) {
+  constructor(state: KvState, context: CommandContext, indexWrites: IndexWrites | null = null) {
     this.#state = state;
     this.#context = context;
-    this.#isCompared = isCompared;
+    this.#indexWrites = indexWrites;
     this.#savepoint = state.store.savepoint();
     this.#bytesBefore = state.store.bytes;
   }
@@ -136,9 +126,7 @@ export class Writes {
   #prepare({ kind, value }: Write, key: string, position: number): NumericOutcome | null {
     const owner = this.#state.store.collections.ownerOf(key);
     if (owner !== undefined && !isRecordOf(owner, key)) {
-      const isIgnored = key.startsWith(indexesSuffix, owner.name.length) &&
-        this.#isCompared(owner.name + catalogSuffix);
-      return isIgnored ? 1 : refused("reserved", position);
+      return this.#indexWrites?.ignores(owner.name, key) ? 1 : refused("reserved", position);
     }
     // Only spaces could follow an object, and each append would parse the whole record.
     if (owner !== undefined && kind === "append") return refused("notAnObject", position);
@@ -166,17 +154,11 @@ export class Writes {
     const { store } = this.#state;
     const mismatch = it.version === undefined ? null : store.checkVersion(it.key, it.version);
     if (mismatch !== null) return mismatch;
-    const isOldClient = this.#isCompared(it.key);
-    if (isOldClient) {
-      // Such a client repeats its put until the catalog shows its effect. So it must hear what will not happen.
-      const specs = new Set(given.indexes.map(specOf));
-      const isGiven = (definition: Definition): boolean => specs.has(specOf(definition));
-      const { indexes = [], failures = [] } = store.collections.get(name)?.catalog ?? {};
-      if (given.hasTwins || !indexes.every(isGiven) || failures.some(isGiven)) return refused("reserved", position);
-    }
+    const client = this.#indexWrites?.maintains(name) ? this.#indexWrites : null;
+    if (client?.refuses(given, store.collections.get(name)?.catalog)) return refused("reserved", position);
     const undos = [this.#remember(it.key), this.#remember(name + progressSuffix)];
     store.collections.work.parse(it.key, undos[0]?.entry?.value ?? null);
-    const change = isOldClient ? "extend" : "add";
+    const change = client === null ? "add" : "extend";
     const failure = declare(this.#state, name, given.indexes, change, this.#context.sequence, position);
     for (const undo of undos) undo.isChange = store.versionOf(undo.key) !== (undo.entry?.version ?? 0);
     return failure ?? store.versionOf(it.key);

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Protocol, ServedMachine } from "./served_machine.ts";
+import type { ServedMachine } from "./served_machine.ts";
 
 /** The types of a {@link ServedMachine}. No value has this type. */
 export interface MachineTypes<Command = unknown, Result = unknown, Query = unknown, Answer = unknown> {
@@ -19,6 +19,3 @@ export interface MachineTypes<Command = unknown, Result = unknown, Query = unkno
 
 /** A machine with these types. */
 export type MachineOf<M extends MachineTypes> = ServedMachine<M["command"], M["result"], M["query"], M["answer"]>;
-
-/** Its protocol. */
-export type ProtocolOf<M extends MachineTypes> = Protocol<M["command"], M["result"], M["query"], M["answer"]>;

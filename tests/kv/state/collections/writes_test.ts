@@ -14,8 +14,8 @@ const catalogKey = "u@meta/catalog";
 const withTtl = (key: string, value: unknown, ttlMs: number) =>
   ({ ...put(key, value), kind: "putWithTtl", ttlMs }) as const;
 
-function users(): Driver {
-  const driver = new Driver();
+function users(version = currentVersion): Driver {
+  const driver = new Driver(version);
   driver.declare("u", email, tags);
   driver.run(put("u/1", { email: "a", tags: ["x", "y", "x"] }), put("u/2", { email: "b" }));
   return driver;
@@ -197,8 +197,13 @@ Deno.test("collections 8: a put of a catalog only adds its definitions", () => {
   assertEquals(scopeOfOperation(declaration("u", [])), ["u/", "u@"]);
 });
 
-Deno.test("collections 8: a client of release 0.15 writes records, and hears what the store will not do", () => {
+Deno.test("collections 8: the write of an entry is refused, even if its transaction compares the catalog", () => {
   const driver = users();
+  assertEquals(driver.apply(asOldClient(driver, put("u@i/wrong", "3"))), refused("reserved"));
+});
+
+Deno.test("collections 8: at version 12, a client of 0.15 writes records, and hears what the store will not do", () => {
+  const driver = users(12);
   const entries = driver.keys("u@i/");
   driver.run(asOldClient(driver, remove(entries[0]), put("u@i/wrong", "3"), put("u/3", { email: "c" })));
   assertEquals([driver.ids("u", email), driver.keys("u@i/").length], [["1", "2", "3"], entries.length + 1]);
