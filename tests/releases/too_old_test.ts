@@ -1,5 +1,7 @@
 /** Nodes and clients that announce cluster version 11 are refused, and the advice works. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { ClerkError } from "../../kv/client/errors.ts";
+import { collection } from "../../kv/collections/mod.ts";
 import { minWireVersion } from "../../raft/core/version.ts";
 import { dial } from "../../raft/wire/dial.ts";
 import { anonymousHello, olderAdvice } from "../../raft/wire/hello.ts";
@@ -38,5 +40,21 @@ slow.test("too old: a node and a client beside older nodes get the advice, and a
     const servers = await cluster.startAll();
     assertEquals(await cluster.client().get("key"), "before, beside");
     await cluster.until("the migration", () => servers.every((one) => one.status().clusterVersion === minWireVersion));
+  });
+});
+
+Deno.test("too old: nodes of the last release that have not finished their upgrade delete no foreign key", async () => {
+  const release = await importLastRelease();
+  await simulate({ start: (simulation) => new KvCluster(simulation, { size: 1 }) }, async (cluster) => {
+    const [first] = await cluster.startAll({ release, version });
+    await cluster.until("the cluster", () => first?.status().role === "leader");
+    await cluster.stopAll();
+    const [server] = await cluster.startAll({ release, upgradeAfterMs: Infinity });
+    const clerk = cluster.client();
+    await clerk.put("users@i/mine", "precious");
+    assertEquals(server?.status().clusterVersion, version);
+    const users = collection(clerk, "users", { indexes: { byAge: ["age"] } });
+    assertEquals((await assertRejects(() => users.insert({ age: 1 }), ClerkError)).code, "reserved");
+    assertEquals(await clerk.get("users@i/mine"), "precious");
   });
 });
