@@ -1,5 +1,5 @@
 /** Nodes and clients that announce cluster version 11 are refused, and the advice works. */
-import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../kv/client/errors.ts";
 import { collection } from "../../kv/collections/mod.ts";
 import { minWireVersion } from "../../raft/core/version.ts";
@@ -18,7 +18,7 @@ Deno.test("too old: a client gets the advice", () =>
     const { network, clock } = cluster.platform();
     const hello = { ...anonymousHello, version };
     const outcome = await dial(network, cluster.address("n1"), { clock, hello, limits: wireLimits, timeoutMs: 1_000 });
-    assertEquals(outcome.kind, "refused");
+    assert(outcome.kind === "refused");
     assertStringIncludes(outcome.reason, olderAdvice);
   }));
 
