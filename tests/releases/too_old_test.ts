@@ -2,10 +2,14 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../kv/client/errors.ts";
 import { collection } from "../../kv/collections/mod.ts";
+import { ShardTokens } from "../../kv/mod.ts";
 import { minWireVersion } from "../../raft/core/version.ts";
+import { Simulation } from "../../raft/testing/mod.ts";
 import { dial } from "../../raft/wire/dial.ts";
 import { anonymousHello, olderAdvice } from "../../raft/wire/hello.ts";
 import { importLastRelease } from "../support/last_release.ts";
+import { nodeKey } from "../support/node_key.ts";
+import { ShardedWorld } from "../support/sharded_world.ts";
 import { simulate } from "../support/simulate.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";
 import { slow } from "../support/slow.ts";
@@ -56,5 +60,26 @@ Deno.test("too old: nodes of the last release that have not finished their upgra
     const users = collection(clerk, "users", { indexes: { byAge: ["age"] } });
     assertEquals((await assertRejects(() => users.insert({ age: 1 }), ClerkError)).code, "reserved");
     assertEquals(await clerk.get("users@i/mine"), "precious");
+  });
+});
+
+slow.test("too old: a sharded store gets no token while a group would not demand the node key", async () => {
+  const release = await importLastRelease();
+  let supported = version;
+  const options = { groups: [1], servers: 1, shardCount: 1, nodeKey, upgradeAfterMs: Infinity };
+  // Secrets come from the real random number generator.
+  using simulation = new Simulation({ seed: 1, guard: false });
+  const world = new ShardedWorld(simulation, { ...options, releaseOf: () => release, versionOf: () => supported });
+  await simulation.run(async () => {
+    world.startAll();
+    while (world.leaderOf(1) === undefined) await simulation.sleep(100);
+    supported = minWireVersion;
+    world.kill("g1-1");
+    world.start("g1-1");
+    assertEquals((await world.controller().join(world.groups(1))).kind, "changed");
+    const { network, clock, random } = simulation.process("administrator").start();
+    const tokens = new ShardTokens(world.controllers, { network, clock, random });
+    const ops = { name: "ops", read: true, write: true, admin: true, prefix: null };
+    await assertRejects(() => tokens.add(ops), ClerkError, "balsa upgrade finish");
   });
 });
