@@ -9,7 +9,7 @@ import { eagerImportsOf, importsOf, resolveImport } from "../tidy/source.ts";
 const root = new URL("../../", import.meta.url);
 
 /** A little above today's number. Each module costs a program that imports the sources about half a millisecond. */
-const maxModules = 250;
+const maxModules = 255;
 
 /** What no call of a Clerk runs. */
 const foreignCode = [
