@@ -73,10 +73,8 @@ function withMask(input: Uint8Array, hash: Uint8Array, { nonce, dialled, cluster
   const output = input.slice();
   for (let block = 0, at = 0; at < output.length; block++) {
     const mask = hmacSha256(hash, encoder.encode(JSON.stringify([block, nonce, dialled, clusterName])));
-    for (const byte of mask.subarray(0, output.length - at)) {
-      output[at] = (output[at] as number) ^ byte;
-      at++;
-    }
+    const end = Math.min(output.length, at + mask.length);
+    for (; at < end; at++) output[at] = (output[at] as number) ^ (mask[at % mask.length] as number);
   }
   return output;
 }

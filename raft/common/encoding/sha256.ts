@@ -9,7 +9,9 @@ const blockBytes = 64;
 const digestBytes = 32;
 
 // deno-fmt-ignore
-const initialState = [0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a, 0x510e527f, 0x9b05688c, 0x1f83d9ab, 0x5be0cd19];
+const initialState = Int32Array.of(
+  0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a, 0x510e527f, 0x9b05688c, 0x1f83d9ab, 0x5be0cd19,
+);
 
 // deno-fmt-ignore
 const roundConstants = Int32Array.of(
@@ -32,7 +34,7 @@ export function sha256(...parts: readonly Uint8Array[]): Uint8Array {
   state.set(initialState);
   let length = 0;
   for (const part of parts) {
-    for (const byte of part) absorb(byte, length++);
+    for (let at = 0; at < part.length; at++) absorb(part[at] as number, length++);
   }
   const bits = 8 * length;
   absorb(0x80, length++);
@@ -77,7 +79,15 @@ function compress(): void {
     const sigma1 = rotate(late, 17) ^ rotate(late, 19) ^ late >>> 10;
     schedule[t] = (schedule[t - 16] as number) + sigma0 + (schedule[t - 7] as number) + sigma1;
   }
-  let [a = 0, b = 0, c = 0, d = 0, e = 0, f = 0, g = 0, h = 0] = state;
+  // Destructuring would use an iterator, which is slow for a typed array.
+  let a = state[0] as number;
+  let b = state[1] as number;
+  let c = state[2] as number;
+  let d = state[3] as number;
+  let e = state[4] as number;
+  let f = state[5] as number;
+  let g = state[6] as number;
+  let h = state[7] as number;
   for (let t = 0; t < 64; t++) {
     const sum1 = rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25);
     const sum0 = rotate(a, 2) ^ rotate(a, 13) ^ rotate(a, 22);
