@@ -7,7 +7,7 @@
  * reason. So everything runs twice on new nodes, the second time in reverse order. The results are geometric means of
  * the two runs, in which such a factor cancels out. Trust a difference only if both orders show it.
  *
- * If the environment variable `RUNTIME` names a Node (24 or later) or a Bun, the nodes run on that program.
+ * If the environment variable `RUNTIME` names a Node (26 or later) or a Bun, the nodes run on that program.
  *
  * @module
  */
