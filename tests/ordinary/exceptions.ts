@@ -85,10 +85,4 @@ export const exceptions: readonly Exception[] = [
     factor: 2,
     reason: "Two calls time out in the outage of 2 s. A Clerk's second ends just in time.",
   },
-  {
-    cells: /^import\/narrow-peers\/ShardClerk\/default$/,
-    checks: /^twin p99 get$/,
-    factor: 1.4,
-    reason: "The p99 is one call, which is up to 33 ms slower on some schedules.",
-  },
 ];
