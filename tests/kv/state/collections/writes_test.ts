@@ -202,6 +202,18 @@ Deno.test("collections 8: the write of an entry is refused, even if its transact
   assertEquals(driver.apply(asOldClient(driver, put("u@i/wrong", "3"))), refused("reserved"));
 });
 
+Deno.test("collections 8: the put of a catalog tries a failed index again", () => {
+  const driver = users();
+  const catalog = put(catalogKey, oldCatalog(email, tags, by("age")));
+  driver.run(put("u/4", { age: {} }), catalog);
+  driver.lead();
+  const failures = () => driver.store.collections.get("u")?.catalog.failures.length;
+  assertEquals(failures(), 1);
+  driver.run(put("u/4", { age: 7 }), catalog);
+  driver.lead();
+  assertEquals([failures(), driver.ids("u", by("age")).includes("4")], [0, true]);
+});
+
 Deno.test("collections 8: at version 12, a client of 0.15 writes records, and hears what the store will not do", () => {
   const driver = users(12);
   const entries = driver.keys("u@i/");
