@@ -16,9 +16,10 @@ import { after, allIds, beginsWithTie, contains, entryKeyOf, mayRepeat, type Ran
 import type { Value } from "../client/mod.ts";
 import { maxPageKeys, maxTransactionOperations } from "../limits.ts";
 import { type JsonObject, parseObject } from "../state/collections/index_keys.ts";
-import { jsonBytesOf, PageBudget } from "../state/query/page_size.ts";
+import { PageBudget } from "../state/query/page_size.ts";
 import { type Plan, type Position, PreparedPlan } from "../state/query/plan.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
+import { byteLengthOf } from "../../raft/common/encoding/fields.ts";
 
 const thresholds = defineThresholds("collectionQuery", {
   /** The minimum number of records that a filter reads at first. Each further read of a range takes twice as many. */
@@ -134,7 +135,7 @@ class SelectedRows {
     const space = PageBudget.of(prepared.plan, this.#handle.records);
     for (const row of this.#rows) {
       const json = select === null ? row.value : JSON.stringify(this.recordOf(row));
-      if (space.admit(row.position, jsonBytesOf(json))) page.push(row);
+      if (space.admit(row.position, byteLengthOf(json))) page.push(row);
       if (space.isFull) return { page, end: page.at(-1)?.position ?? null };
     }
     return { page, end: null };

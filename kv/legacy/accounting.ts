@@ -14,7 +14,7 @@ import type { ClusterSettings } from "../state/memory.ts";
 import { StoreHash } from "../state/store_hash.ts";
 import { type Charge, legacyTextCharge } from "../state/table_charges.ts";
 import { continueLegacy, legacyOf } from "./measure.ts";
-import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
+import { byteLengthOf } from "../../raft/common/encoding/fields.ts";
 
 type MaybeEntry = BorrowedEntry | undefined;
 
@@ -55,8 +55,7 @@ export class LegacyAccounting implements Accounting {
   }
 
   chargeWith(key: MeasuredKey, value: Value): number {
-    const isText = typeof value === "string";
-    return chargeOfSizes(key, !isText, value.length, isText ? utf8Bytes(value) : value.length, this.#countsMemory);
+    return chargeOfSizes(key, typeof value !== "string", value.length, byteLengthOf(value), this.#countsMemory);
   }
 
   addedByStems(): number {

@@ -24,8 +24,7 @@ import { entryOverheadBytes } from "../state/page_space.ts";
 import { pageFields, type RangeQuery, readPage } from "./pages.ts";
 import { expire, incrementWithTtl, persist, putKeepingTtl } from "./separate_ttl.ts";
 import { type PutWithTtl, putWithTtl } from "./ttl.ts";
-import type { Value } from "../values.ts";
-import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../raft/common/encoding/fields.ts";
+import { byteLengthOf, type IntegerLimits, type TextLimits, utf8Bytes } from "../../raft/common/encoding/fields.ts";
 import type { Definition, ItemOf } from "../../raft/common/encoding/shape.ts";
 
 /** An unconditional write to one key, as used in transactions. */
@@ -99,13 +98,15 @@ export class StepResults {
     if (step.kind === "get") {
       const { value, version } = store.read(step.key);
       this.results.push({ kind: "get", value, version });
-      this.#freeBytes -= sizeOf(value);
+      this.#freeBytes -= byteLengthOf(value);
     } else {
       const limit = Math.max(1, Math.min(step.limit, this.#freeEntries));
       const { entries, cursor } = readPage(store, { ...step, limit }, this.#freeBytes);
       this.results.push({ kind: "range", entries, cursor });
       this.#freeEntries -= entries.length;
-      for (const { key, value } of entries) this.#freeBytes -= utf8Bytes(key) + sizeOf(value) + entryOverheadBytes;
+      for (const { key, value } of entries) {
+        this.#freeBytes -= utf8Bytes(key) + byteLengthOf(value) + entryOverheadBytes;
+      }
     }
     return this.#freeBytes >= 0 && this.#freeEntries >= 0;
   }
@@ -134,8 +135,4 @@ function resultOf(store: Store, { kind, key }: WriteStep, outcome: number): Step
     case "persist":
       return { kind: "expire", existed: outcome === 1 };
   }
-}
-
-function sizeOf(value: Value): number {
-  return typeof value === "string" ? utf8Bytes(value) : value.length;
 }

@@ -13,7 +13,7 @@ import { StemCharges } from "./stem_charges.ts";
 import { StoreHash } from "./store_hash.ts";
 import type { Charge } from "./table_charges.ts";
 import type { OrderedMapView } from "../../raft/common/containers/ordered_map.ts";
-import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
+import { byteLengthOf } from "../../raft/common/encoding/fields.ts";
 
 type MaybeEntry = BorrowedEntry | undefined;
 
@@ -53,7 +53,7 @@ export class StoreTotals implements Accounting {
 
   chargeWith(key: MeasuredKey, value: Value): number {
     if (holdsId(key, value)) return key.chargeWith(0);
-    return key.chargeWith(typeof value === "string" ? utf8Bytes(value) : value.length);
+    return key.chargeWith(byteLengthOf(value));
   }
 
   addedByStems(removedKeys: Iterable<string>, addedKeys: Iterable<string>): number {

@@ -12,10 +12,11 @@ import type { FoundAnswer } from "../../operations/answers.ts";
 import { firstWhere } from "../../state/change_index.ts";
 import type { JsonObject } from "../../state/collections/index_keys.ts";
 import { MemberReader } from "../../state/query/members.ts";
-import { jsonBytesOf, PageBudget } from "../../state/query/page_size.ts";
+import { PageBudget } from "../../state/query/page_size.ts";
 import { type Plan, type Position, PreparedPlan } from "../../state/query/plan.ts";
 import type { Value } from "../../values.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
+import { byteLengthOf } from "../../../raft/common/encoding/fields.ts";
 
 const thresholds = defineThresholds("collectionLive", {
   /** This many records may leave a full page before it needs a read. */
@@ -63,7 +64,7 @@ export class Row {
   constructor(source: RowSource, id: string, position: Position, stored: Value, record?: JsonObject) {
     this.id = id;
     this.position = position;
-    this.jsonBytes = jsonBytesOf(stored);
+    this.jsonBytes = byteLengthOf(stored);
     this.#source = source;
     this.#stored = stored;
     this.#json = record && JSON.stringify(record);

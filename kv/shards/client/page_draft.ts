@@ -7,7 +7,7 @@ import type { KeyAndVersion, Page } from "../../client/options.ts";
 import { maxPageBytes } from "../../limits.ts";
 import { entryOverheadBytes } from "../../state/page_space.ts";
 import type { Value } from "../../values.ts";
-import { utf8Bytes } from "../../../raft/common/encoding/fields.ts";
+import { byteLengthOf, utf8Bytes } from "../../../raft/common/encoding/fields.ts";
 
 /** A key, with or without its value, or a folder (version 0). */
 export type PageEntry = KeyAndVersion & { readonly value?: Value };
@@ -143,5 +143,5 @@ export class PageDraft {
 
 /** Returns an entry's size in a page, as a server counts it. */
 export function bytesOf({ key, value = "" }: PageEntry): number {
-  return utf8Bytes(key) + (typeof value === "string" ? utf8Bytes(value) : value.length) + entryOverheadBytes;
+  return utf8Bytes(key) + byteLengthOf(value) + entryOverheadBytes;
 }

@@ -5,7 +5,6 @@
  * @module
  */
 import { maxPageBytes } from "../../limits.ts";
-import type { Value } from "../../values.ts";
 import { entryOverheadBytes, PageSpace } from "../page_space.ts";
 import type { Plan, Position } from "./plan.ts";
 import { utf8Bytes } from "../../../raft/common/encoding/fields.ts";
@@ -49,9 +48,4 @@ export class PageBudget {
     this.#length++;
     return true;
   }
-}
-
-/** Returns the size of a record as it is stored, or of what `MemberReader.pick` selects. */
-export function jsonBytesOf(json: Value): number {
-  return typeof json === "string" ? utf8Bytes(json) : json.length;
 }

@@ -6,12 +6,13 @@
  */
 import { costs, Matcher } from "./matcher.ts";
 import { type KeyRange, MergedRanges, RangeCursor, rangesOf } from "./merge.ts";
-import { jsonBytesOf, PageBudget } from "./page_size.ts";
+import { PageBudget } from "./page_size.ts";
 import { type Plan, type Position, PreparedPlan } from "./plan.ts";
 import type { Source } from "./source.ts";
 import type { Value } from "../../values.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 import { countWork } from "../../../raft/common/hooks/work.ts";
+import { byteLengthOf } from "../../../raft/common/encoding/fields.ts";
 
 const thresholds = defineThresholds("kvScan", {
   /** The work of a slice, which takes about 5 ms; see `costs`. */
@@ -131,7 +132,7 @@ export class Scan {
       const record = matcher.recordAt(at);
       if (record === undefined) continue;
       const value = matcher.project(record);
-      if (!page.admit(position, jsonBytesOf(value))) {
+      if (!page.admit(position, byteLengthOf(value))) {
         if (spareCount === 0) return { records, cursor, count };
         spareCount--;
       }

@@ -35,8 +35,8 @@ Deno.test("queue: the type of job.data is what arrives", async () => {
   const job = await arrived.promise;
   const { data } = job;
 
-  const texts: string[] = [data.at, data.visits[0], ...data.visits[1]];
-  assertEquals(texts, [at.toISOString(), "http://a.example/", at.toISOString()]);
+  const strings: string[] = [data.at, data.visits[0], ...data.visits[1]];
+  assertEquals(strings, [at.toISOString(), "http://a.example/", at.toISOString()]);
   data.next?.paidAt satisfies string | null | undefined;
   data.id satisfies Order["id"];
   // @ts-expect-error: it is a string
